@@ -28,6 +28,7 @@ from django_pgbus.reporting.streams import STATUS_LABELS, GroupStatus
 from django_pgbus.streams.models import StreamLog
 
 MAX_ERROR_CHARACTERS: Final = 500
+# The colour and label of each state of an inbox.
 HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
     InboxHealth.READING: ("ready", _("connected")),
     InboxHealth.FAILING: ("lost", _("broker unavailable")),
@@ -44,52 +45,61 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         """Return the context for the page."""
         if not get_settings().BROKERS:
             return {"title": _("Brokers")}
-        config, relays, situation = get_config(), stats.relays(), job_status.read_snapshot()
+        config = get_config()
+        relays = stats.relays()
+        snapshot = job_status.read_snapshot()
+        # A message that an inbox gives up becomes a dead letter of the task RECEIVE_AGAIN.
         dead_url = self.link(request, DeadLetter, q=RECEIVE_AGAIN)
         return {
             "title": _("Brokers"),
             "origin": config.origin,
-            "relays": [self._relay(request, relay, situation) for relay in relays],
+            "relays": [self._relay_row(request, relay, snapshot) for relay in relays],
             "most": formatting.number(len(relays)) if len(stats.declared_relays()) > len(relays) else "",
             "remotes": [row for remote in config.remotes.values() for row in _shard_rows(remote)],
-            "inboxes": [_inbox(inbox, dead_url) for inbox in stats.inboxes()],
+            "inboxes": [_inbox_row(inbox, dead_url) for inbox in stats.inboxes()],
         }
 
-    def _relay(self, request: HttpRequest, found: RelayStats, situation: SystemSnapshot) -> dict[str, Any]:
-        relay, stream, group = found.relay, found.stream, found.group
+    def _relay_row(self, request: HttpRequest, relay_stats: RelayStats, snapshot: SystemSnapshot) -> dict[str, Any]:
+        """Return the row of a relay. A relay is a consumer group, so its status is that of the group."""
+        stream = relay_stats.stream
+        group = relay_stats.group
         row = {
-            "name": found.name,
-            "broker": relay.broker,
-            "destination": _destination(relay),
-            "unhandled": formatting.count(group.unhandled) if group else formatting.number(found.lag),
+            "name": relay_stats.name,
+            "broker": relay_stats.relay.broker,
+            "destination": _destination(relay_stats.relay),
+            "unhandled": formatting.count(group.unhandled) if group else formatting.number(relay_stats.lag),
         }
-        if stream is None or group is None:
+        if stream is None or group is None:  # The code declares it, but neither `migrate` nor a worker has stored it yet.
             kind, state, reason = STATUS_LABELS[GroupStatus.NOT_STARTED]
             return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
         return {
             **row,
             "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
-            "standing": stream_labels.standing(stream, group, situation.workers),
-            "holds": list(stream_labels.holds(group, situation)),
+            "standing": stream_labels.standing(stream, group, snapshot.workers),
+            "holds": list(stream_labels.holds(group, snapshot)),
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",
-            "many_dead": group.dead.number,
+            "many_dead": group.dead.number,  # selects the plural form
         }
 
 
 def _destination(relay: Relay) -> str:
+    """Describe where a relay sends its entries."""
     if relay.to:
         return relay.to
     if relay.subject is None:
         return gettext("remote jobs, by shard")
-    return formatting.printable(relay.subject) if isinstance(relay.subject, str) else gettext("chosen for each entry")
+    if isinstance(relay.subject, str):
+        return formatting.printable(relay.subject)
+    return gettext("chosen for each entry")  # The subject is a function.
 
 
 def _shard_rows(remote: RemoteConfig) -> Iterator[dict[str, str]]:
-    owned: dict[str, list[int]] = {}
+    """Yield a row for each database of a remote, with the shards that it owns."""
+    shards_by_database: dict[str, list[int]] = {}
     for shard, database in enumerate(remote.owners):
-        owned.setdefault(database, []).append(shard)
-    for database, shards in owned.items():
+        shards_by_database.setdefault(database, []).append(shard)
+    for database, shards in shards_by_database.items():
         yield {
             "name": remote.alias,
             "broker": remote.broker,
@@ -99,7 +109,7 @@ def _shard_rows(remote: RemoteConfig) -> Iterator[dict[str, str]]:
         }
 
 
-def _inbox(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
+def _inbox_row(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
     config = inbox.config
     kind, state = HEALTH_LABELS[inbox.health]
     return {
@@ -116,6 +126,7 @@ def _inbox(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
         "rejected": formatting.number(inbox.rejected),
         "dead": formatting.number(inbox.dead_lettered),
         "dead_url": dead_url if inbox.dead_lettered else "",
+        # The tasks, topics and streams that the inbox accepts messages for.
         "allowed": [
             [path_html(task) for task in config.tasks],
             [formatting.printable(topic) for topic in config.topics],

@@ -1,8 +1,9 @@
 """
 The routes and permissions of each page, which is all that the URLconf and the admin's index need.
 
-Each page inherits from its class here. Every process of a project imports this module, so import nothing at the top that
-`django.setup()` does not need. `stand_ins.py` lets a site use these classes until a request needs the page.
+Each page inherits from its *entry*, a class in this module. Until a request needs the page, the site holds a stand-in that
+has only the entry's methods (`stand_ins.py`). Every process of a project imports this module, so import nothing at the top
+that `django.setup()` does not need.
 """
 
 from __future__ import annotations
@@ -34,9 +35,12 @@ if TYPE_CHECKING:
 else:
     ModelAdmin = admin.ModelAdmin
 
-# Control characters and bidirectional overrides, outside the values that a form must send back unchanged.
+# Matches one control character or bidirectional override in HTML. The group `kept` matches the value of a form field instead,
+# which the browser must send back unchanged.
 CONTROLS: Final = (
-    r'(<textarea\b[^<]*| value="[^"]*")|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)'
+    r'(?P<kept><textarea\b[^<]*| value="[^"]*")'
+    r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"
+    r"|\r(?!\n)"
 )
 
 # Python can raise a deadlock error if one thread imports a package while another imports a module of that package.
@@ -50,19 +54,22 @@ def load(name: str) -> Any:
 
 
 def install_menu(site: Any) -> None:
-    """Make the site arrange its pgbus entries. Calling this again does nothing."""
-    own = vars(site).get("get_app_list")
-    if getattr(own, "func", None) is not _get_app_list:
-        site.get_app_list = partial(_get_app_list, site, own)
+    """Wrap the site's `get_app_list()`, to order the pgbus pages and hide the unused ones. A second call does nothing."""
+    replacement = vars(site).get("get_app_list")  # None, unless pgbus or the project has set one on this instance
+    is_installed = getattr(replacement, "func", None) is _get_app_list
+    if not is_installed:
+        site.get_app_list = partial(_get_app_list, site, replacement)
 
 
-def _get_app_list(site: Any, own: Any, *args: Any, **kwargs: Any) -> Any:
+def _get_app_list(site: Any, projects_method: Any, *args: Any, **kwargs: Any) -> Any:
+    """Import the menu at its first use. `projects_method` is the `get_app_list` that the project had set on the site, if any."""
     try:
-        arranged = load("common.menu.get_app_list")
+        get_arranged_list = load("common.menu.get_app_list")
     except ImportError:  # A deploy has replaced the files of this running process. The project's pages must still work.
         logging.getLogger("django_pgbus").exception("Could not import the admin's menu. Restart this process.")
-        return (own or partial(site.__class__.get_app_list, site))(*args, **kwargs)
-    return arranged(site, own, *args, **kwargs)
+        get_plain_list = projects_method or partial(site.__class__.get_app_list, site)
+        return get_plain_list(*args, **kwargs)
+    return get_arranged_list(site, projects_method, *args, **kwargs)
 
 
 def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
@@ -70,11 +77,12 @@ def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
 
     def escape(response: Any) -> None:
         html = response.content.decode(response.charset)
-        response.content = re.sub(CONTROLS, lambda found: found[1] or escaped(found[0]), html)
+        response.content = re.sub(CONTROLS, lambda match: match["kept"] or escaped(match[0]), html)
 
     @wraps(view)
     def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if isinstance(response := view(*args, **kwargs), TemplateResponse):
+        response = view(*args, **kwargs)
+        if isinstance(response, TemplateResponse):
             response.add_post_render_callback(escape)
         return response
 
@@ -85,12 +93,12 @@ class Entry(ModelAdmin):
     """The routes and permissions of a read-only page."""
 
     page_path: ClassVar[str]  # the class of the page, for `load()`
-    action_names: ClassVar[tuple[str, ...]] = ()
-    action_path: ClassVar[str] = "<path:object_id>/{}/"
+    action_names: ClassVar[tuple[str, ...]] = ()  # Each gets a route to the page's `named_action_view()`.
+    action_path: ClassVar[str] = "<path:object_id>/{}/"  # "{}" stands for the action's name.
 
     @property
     def urls(self) -> list[URLPattern]:
-        """Return the URL patterns of all views, whichever class added them."""
+        """Return the patterns of `get_urls()`. Wrapping the views here also covers those that a subclass has added there."""
         install_menu(self.admin_site)
         patterns = self.get_urls()
         for pattern in patterns:
@@ -98,7 +106,7 @@ class Entry(ModelAdmin):
         return patterns
 
     def get_view(self, name: str) -> Any:
-        """Return the page's method of this name."""
+        """Return the page's method of this name. A stand-in returns a function that imports the page when it is called."""
         return getattr(self, name)
 
     def route(self, name: str, route: str, view: Callable[..., Any] | None = None) -> URLPattern:
@@ -112,10 +120,11 @@ class Entry(ModelAdmin):
 
     def action_routes(self) -> list[URLPattern]:
         """Return the URL of each action's confirmation page."""
-        return [
-            self.route(name, self.action_path.format(name), partial(self.get_view("named_action_view"), name=name))
-            for name in self.get_action_names()
-        ]
+        routes = []
+        for name in self.get_action_names():
+            view = partial(self.get_view("named_action_view"), name=name)
+            routes.append(self.route(name, self.action_path.format(name), view))
+        return routes
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Return False: rows cannot be added in the admin."""
@@ -141,17 +150,21 @@ class Entry(ModelAdmin):
 class JobsEntry(Entry):
     """A job table."""
 
-    by_hand: ClassVar[dict[str, str]] = {}  # the name and path of each view in `jobs/by_hand.py` that the table has
+    # The table's forms that enqueue a job or send a message by hand (`jobs/by_hand.py`), as {URL name: route}.
+    by_hand: ClassVar[dict[str, str]] = {}
 
     def get_urls(self) -> list[URLPattern]:
         """Put the actions before Django's URLs, because the last of those matches any path."""
-        return [*(self.route(*route) for route in self.by_hand.items()), *self.action_routes(), *super().get_urls()]
+        form_routes = [self.route(name, route) for name, route in self.by_hand.items()]
+        return [*form_routes, *self.action_routes(), *super().get_urls()]
 
 
 def jobs_page(page: Entry, model: type[Model]) -> JobActionAdmin | None:
     """Return the page of a job table on the same site as `page`, or None if the site does not have ours."""
-    found = page.admin_site.get_model_admin(model) if page.admin_site.is_registered(model) else None
-    return cast("JobActionAdmin", found) if isinstance(found, JobsEntry) else None
+    if not page.admin_site.is_registered(model):
+        return None
+    model_admin = page.admin_site.get_model_admin(model)
+    return cast("JobActionAdmin", model_admin) if isinstance(model_admin, JobsEntry) else None
 
 
 class MessageEntry(JobsEntry):
@@ -247,11 +260,12 @@ class ErrorsEntry(SinglePageEntry):
 
     def visible_states(self, request: HttpRequest) -> list[GroupState]:
         """Return the states whose jobs the user may view."""
-        return [
-            state
-            for state, model in self.tables.items()
-            if (page := jobs_page(self, model)) and page.has_view_permission(request)
-        ]
+        states = []
+        for state, model in self.tables.items():
+            page = jobs_page(self, model)
+            if page and page.has_view_permission(request):
+                states.append(state)
+        return states
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view dead letters or delayed jobs."""
@@ -272,7 +286,7 @@ class StreamsEntry(SinglePageEntry):
     action_names = ("pause", "resume", "rewind", "override", "redrive", "discard", "redrive_dead", "discard_dead")
 
     def get_urls(self) -> list[URLPattern]:
-        """Add the pages of a single stream."""
+        """Add the pages of one stream: a failed entry (by id), the stored entries, and one of those (by position)."""
         return [
             *super().get_urls(),
             self.route("entry", "<path:object_id>/entry/<int:entry>/"),
@@ -309,7 +323,7 @@ class QueueEntry(SinglePageEntry):
 
     page_path = "queues.QueueAdmin"
     action_names = ("pause", "resume", "purge")
-    action_path = Entry.action_path
+    action_path = Entry.action_path  # The path names the queue, as in "default/pause/".
 
     def get_urls(self) -> list[URLPattern]:
         """Add the URLs that the admin log links to."""

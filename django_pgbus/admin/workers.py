@@ -16,16 +16,18 @@ from django_pgbus.queues.models import Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html, status_html
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
-from django_pgbus.reporting.workers import NO_JOBS, Recovery, WorkerJobs, recovery, running_jobs
+from django_pgbus.reporting.workers import NO_JOBS, Recovery, RunningJob, WorkerJobs, recovery, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats, mark_gone
 
+# The colour, label and explanation of each state of health.
 HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
     Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and taking no new ones")),
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
     Health.SILENT: ("lost", singular_lazy("unresponsive"), ""),
 }
+# What follows the label "unresponsive": whether other workers can take over the jobs.
 RECOVERY_TEXTS: Final[dict[Recovery, Text]] = {
     "no_jobs": _("since %(time)s; it holds no jobs"),
     "no_workers": _("since %(time)s; its jobs will be rerun once a worker is available"),
@@ -43,12 +45,16 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the list of workers."""
-        now, held = job_status.read_snapshot(), running_jobs()
+        snapshot = job_status.read_snapshot()
+        jobs_by_worker = running_jobs()
         jobs_url = self.link(request, Message)
-        rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in mark_gone(now.workers)]
+        rows = [
+            _row_with_jobs(worker, jobs_by_worker.get(worker.id, NO_JOBS), snapshot, jobs_url)
+            for worker in mark_gone(snapshot.workers)
+        ]
         return {
             "title": _("Workers"),
-            "now": formatting.timestamp(now.pauses.now),
+            "now": formatting.timestamp(snapshot.pauses.now),
             **formatting.table(rows, stats.MAX_WORKERS),
         }
 
@@ -62,7 +68,7 @@ def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[
         "name": formatting.printable(worker.label),
         "host": host,
         "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": host},
-        "kind": "quiet" if worker.is_gone else kind,
+        "kind": "quiet" if worker.is_gone else kind,  # A worker that is gone has left nothing to repair.
         "state": state,
         "detail": detail,
         "dispatcher": worker.dispatcher,
@@ -72,41 +78,38 @@ def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[
         "running": formatting.EMPTY_VALUE if worker.health is Health.SILENT else formatting.number(worker.running),
         "capacity": formatting.number(worker.capacity),
         "superseded": formatting.number(worker.superseded) if worker.superseded else "",
-        "many_superseded": worker.superseded,
+        "many_superseded": worker.superseded,  # selects the plural form
         "beat": gettext("%(age)s ago") % {"age": formatting.age(worker.silent_for)},
         "started": formatting.timestamp(worker.started_at),
         "version": worker.version,
     }
 
 
-def _row(worker: WorkerStats, held: WorkerJobs, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
-    """Return the row for a worker and its jobs. `jobs_url` is "" if the user may not view the Jobs list."""
-    row = worker_row(worker) | (_jobs(worker, held, now, jobs_url) if held.count and jobs_url else {})
+def _row_with_jobs(worker: WorkerStats, held: WorkerJobs, snapshot: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
+    """Return the row for a worker and the jobs that it holds. `jobs_url` is "" if the user may not view jobs."""
+    row = worker_row(worker)
+    if held.count and jobs_url:
+        row["jobs"] = [_job(job, snapshot, jobs_url) for job in held.jobs]  # only those that it has held longest
+        row["held"] = formatting.count(held.count)
+        row["jobs_url"] = f"{jobs_url}?state=running&worker={worker.id}"
+
     if worker.health is Health.SILENT:
-        row["recovery"], queues = recovery(held, now)
-        row["detail"] = RECOVERY_TEXTS[row["recovery"]] % {
+        outlook, blocking_queues = recovery(held, snapshot)
+        row["recovery"] = outlook
+        row["detail"] = RECOVERY_TEXTS[outlook] % {
             "time": formatting.timestamp(worker.beat_at),
-            "queues": formatting.shortened(", ".join(queues), MAX_QUEUES_CHARACTERS),
+            "queues": formatting.shortened(", ".join(blocking_queues), MAX_QUEUES_CHARACTERS),
         }
     return row
 
 
-def _jobs(worker: WorkerStats, held: WorkerJobs, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
-    """Return the jobs that the worker has held longest, and the link to all of them."""
-    jobs = [
-        {
-            "id": str(job.id),
-            "url": f"{jobs_url}{job.id}/change/",
-            "task": path_html(job.task),
-            "time": formatting.age(job.seconds),
-            "status": status_html(job_status.describe_running(job, now))
-            if job.discard_requested or job_status.is_abandoned(job, now)
-            else "",
-        }
-        for job in held.jobs
-    ]
+def _job(job: RunningJob, snapshot: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
+    """Return one of a worker's jobs. It has a status only if there is more to say than "running"."""
+    needs_status = job.discard_requested or job_status.is_abandoned(job, snapshot)
     return {
-        "jobs": jobs,
-        "held": formatting.count(held.count),
-        "jobs_url": f"{jobs_url}?state=running&worker={worker.id}",
+        "id": str(job.id),
+        "url": f"{jobs_url}{job.id}/change/",
+        "task": path_html(job.task),
+        "time": formatting.age(job.seconds),
+        "status": status_html(job_status.describe_running(job, snapshot)) if needs_status else "",
     }

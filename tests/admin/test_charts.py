@@ -8,9 +8,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from django.utils import translation
 
-from django_pgbus.admin import insights
+from django_pgbus.admin import charts
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.insights import HEIGHT, WIDTH, Series
+from django_pgbus.admin.charts import HEIGHT, WIDTH, Series
 
 BEGIN = datetime(2026, 11, 30, 12, tzinfo=UTC)
 
@@ -28,19 +28,19 @@ def numbers(path: str) -> list[float]:
 
 
 def test_a_line_spans_the_full_width_and_reaches_the_maximum() -> None:
-    drawn = insights.sparkline([0, 5, 10])
+    drawn = charts.sparkline([0, 5, 10])
     assert drawn["line"] == f"M0 {HEIGHT} L500 50 L{WIDTH} 0"
     assert drawn["area"] == drawn["line"] + f" L{WIDTH} {HEIGHT} L0 {HEIGHT}Z"
 
 
 def test_a_line_of_zeros_lies_at_the_bottom() -> None:
-    assert insights.sparkline([0, 0])["line"] == f"M0 {HEIGHT} L{WIDTH} {HEIGHT}"
-    assert insights.sparkline([3]) == insights.sparkline([]) == {}
+    assert charts.sparkline([0, 0])["line"] == f"M0 {HEIGHT} L{WIDTH} {HEIGHT}"
+    assert charts.sparkline([3]) == charts.sparkline([]) == {}
 
 
 def test_bars_are_stacked() -> None:
     good, bad = Series(kind="good", label="good", values=[6, 0]), Series(kind="bad", label="bad", values=[4, 1])
-    drawn = insights.stacked(times(2), [good, bad], tick)
+    drawn = charts.stacked(times(2), [good, bad], tick)
     lower, upper = (shape["path"] for shape in drawn["shapes"])
     assert lower.count("M") == 1, "nothing is drawn for nothing"
     assert numbers(lower)[1] == 40, "six of ten, from below"
@@ -51,13 +51,13 @@ def test_bars_are_stacked() -> None:
 
 @pytest.mark.parametrize(("largest", "top"), [(0, "1"), (1, "1"), (3, "3"), (7, "8"), (23, "25"), (1200, "1,500")])
 def test_a_scale_ends_at_a_round_number(largest: int, top: str) -> None:
-    drawn = insights.stacked(times(1), [Series(kind="good", label="", values=[largest])], tick)
+    drawn = charts.stacked(times(1), [Series(kind="good", label="", values=[largest])], tick)
     assert drawn["scale"][0] == top
 
 
 def test_a_duration_line_breaks_where_a_value_is_missing() -> None:
     took = Series(kind="busy", label="run", values=[0.2, 0.4, None, 0.5, None])
-    drawn = insights.lines(times(5), [took], tick)
+    drawn = charts.lines(times(5), [took], tick)
     path = drawn["shapes"][0]["path"]
     assert path.count("M") == 2, "one line before the gap, and one after it"
     assert path.count("h200") == 3
@@ -72,14 +72,14 @@ def test_a_duration_line_breaks_where_a_value_is_missing() -> None:
 
 
 def test_a_duration_beyond_the_largest_predefined_scale_still_gets_a_scale() -> None:
-    drawn = insights.lines(times(1), [Series(kind="busy", label="run", values=[200_000.0])], tick)
+    drawn = charts.lines(times(1), [Series(kind="busy", label="run", values=[200_000.0])], tick)
     top = numbers(drawn["shapes"][0]["path"])[1]
     assert 0 <= top < HEIGHT
 
 
 def test_nothing_is_drawn_outside_the_chart_area() -> None:
     values = [float(nth % 7) for nth in range(168)]
-    drawn = insights.stacked(times(168), [Series(kind="good", label="", values=values)], tick)
+    drawn = charts.stacked(times(168), [Series(kind="good", label="", values=values)], tick)
     for bar in drawn["shapes"][0]["path"].split("z")[:-1]:
         left, top, wide, high, _ = numbers(bar)
         assert 0 <= left <= left + wide <= WIDTH
@@ -87,14 +87,14 @@ def test_nothing_is_drawn_outside_the_chart_area() -> None:
 
 
 def test_a_chart_without_data_is_still_drawn() -> None:
-    drawn = insights.stacked([], [Series(kind="good", label="", values=[])], tick)
+    drawn = charts.stacked([], [Series(kind="good", label="", values=[])], tick)
     assert (drawn["empty"], drawn["times"], drawn["rows"]) == (True, [], [])
 
 
 def test_the_language_changes_the_labels_but_not_the_geometry() -> None:
     took = Series(kind="busy", label="run", values=[1.5, 2.5])
     with translation.override("de"):
-        drawn = insights.lines(times(2), [took], tick)
+        drawn = charts.lines(times(2), [took], tick)
         assert "," not in drawn["shapes"][0]["path"]
         assert drawn["rows"][0]["cells"][0].startswith("1,5")
 
