@@ -69,7 +69,9 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             "destination": _destination(relay_stats.relay),
             "unhandled": formatting.count(group.unhandled) if group else formatting.number(relay_stats.lag),
         }
-        if stream is None or group is None:  # The code declares it, but neither `migrate` nor a worker has stored it yet.
+        if (
+            stream is None or group is None
+        ):  # The code declares it, but neither `migrate` nor a worker has stored it yet.
             kind, state, reason = STATUS_LABELS[GroupStatus.NOT_STARTED]
             return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
         return {

@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 else:
     ModelAdmin = admin.ModelAdmin
 
-# Matches one control character or bidirectional override in HTML. The group `kept` matches the value of a form field instead,
-# which the browser must send back unchanged.
+# Matches one control character or bidirectional override in HTML. The group `kept` matches the value of a form field
+# instead, which the browser must send back unchanged.
 CONTROLS: Final = (
     r'(?P<kept><textarea\b[^<]*| value="[^"]*")'
     r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"
@@ -62,7 +62,7 @@ def install_menu(site: Any) -> None:
 
 
 def _get_app_list(site: Any, projects_method: Any, *args: Any, **kwargs: Any) -> Any:
-    """Import the menu at its first use. `projects_method` is the `get_app_list` that the project had set on the site, if any."""
+    """Import the menu at its first use. `projects_method` is any `get_app_list` that the project had set on the site."""
     try:
         get_arranged_list = load("common.menu.get_app_list")
     except ImportError:  # A deploy has replaced the files of this running process. The project's pages must still work.

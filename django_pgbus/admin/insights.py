@@ -79,9 +79,11 @@ class InsightsAdmin(SinglePageAdmin, InsightsEntry):
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """
-        Return the context for the page. The query string may have:
+        Return the context for the page.
 
-            window=day              the last "hour" (the default), "day" or "week"
+        The query string may have:
+
+            window=24h              the period: "1h" (the default), "24h" or "7d"
             order=failures          what the tasks are sorted by: one of `stats.ORDERS`
             task=PATH, queue=NAME   only the runs of this task, or in this queue
         """
@@ -220,5 +222,3 @@ def _tick(at: datetime, window: Window) -> str:
     """Return a label of the time axis, such as "Mon 4" in the chart of a week and "14:30" in the others."""
     local = localtime(at) if is_aware(at) else at
     return date_format(local, "D j") if window is Window.WEEK else f"{local:%H:%M}"
-
-

@@ -2,8 +2,8 @@
 The ModelAdmins that a site holds until something needs a page. Importing a page imports most of pgbus.
 
 A stand-in is a subclass of the page's *entry* in `entries.py`, so it knows the page's routes and permissions. At any other
-use, it imports the page and changes its own class to the page's. It stays the same object, so a project cannot tell when that
-happens, even if it subclasses or patches the admin. `tests/admin/test_stand_ins.py` shows each such use.
+use, it imports the page and changes its own class to the page's. It stays the same object, so a project cannot tell
+when that happens, even if it subclasses or patches the admin. `tests/admin/test_stand_ins.py` shows each such use.
 
 Django registers the admin in every process, including workers and commands. Registering the real pages instead was measured
 to cost each process 231 ms and 14 MB.
@@ -65,7 +65,7 @@ def stand_in_for(entry: type[Entry]) -> Any:
     answered_without_page = {*defined_by_entry, *SET_BY_INIT, *INHERITED, "check"}
 
     def may_be_patched(name: str) -> bool:
-        """Return whether the project may have patched this attribute on a class. It must have imported the class for that."""
+        """Return whether a class is imported on which the project may have patched this attribute."""
         # A patch of the pages' common base class precedes the URLconf, so it is enough to notice it when `urls` is read.
         # `__class__` must notice that import too, for `isinstance(stand_in, PgbusAdmin)`.
         module = BASE_MODULE if name in {"urls", "__class__"} else page_module

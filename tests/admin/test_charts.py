@@ -9,8 +9,8 @@ import pytest
 from django.utils import translation
 
 from django_pgbus.admin import charts
-from django_pgbus.admin.common import formatting
 from django_pgbus.admin.charts import HEIGHT, WIDTH, Series
+from django_pgbus.admin.common import formatting
 
 BEGIN = datetime(2026, 11, 30, 12, tzinfo=UTC)
 

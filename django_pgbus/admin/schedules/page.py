@@ -1,4 +1,4 @@
-"""The ModelAdmin of schedules: the list, the page of one schedule, and the forms."""
+"""The ModelAdmin of schedules: the list, the routes to the other pages, and the views that add and edit."""
 
 from __future__ import annotations
 
@@ -24,30 +24,32 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.entries import ScheduleEntry
-from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
+from django_pgbus.admin.schedules.detail import detail_context
+from django_pgbus.admin.schedules.forms import (
+    EDIT_PERMISSIONS,
+    ScheduleForm,
+    why_not_editable,
+)
 from django_pgbus.admin.schedules.states import (
-    SOURCES,
+    DISABLED_STATES,
     STATE,
     JobLinks,
     SourceFilter,
     StateFilter,
     last_outcome,
     shown_state,
-    skip_reason,
 )
-from django_pgbus.admin.schedules.timing import shown_slots, shown_timing, timing_of, upcoming_context
+from django_pgbus.admin.schedules.timing import shown_timing, timing_of
+from django_pgbus.admin.schedules.upcoming import shown_slots, upcoming_context
 from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import operations, store
-from django_pgbus.schedules.history import read_runs
-from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
-from django_pgbus.tasks.lookup import task_at
 
-EDIT: Final = ("pgbus.view_schedule", "pgbus.change_schedule")
+# The form's fields that are passed to `schedule()` under the same names.
+OPTIONS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
 
 
 class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
@@ -72,7 +74,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
 
     @viewing
     def upcoming_view(self, request: HttpRequest) -> HttpResponse:
-        """Show what runs in the next 24 hours."""
+        """Show what runs in the next 24 hours. `?p=2` selects a page."""
         return self.page(request, "schedule/upcoming.html", upcoming_context(self, request))
 
     def add_view(
@@ -81,27 +83,30 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
         """Show or save the form that adds a schedule."""
         if not self.has_add_permission(request):
             raise PermissionDenied
-        return form_view(self, request) if request.method in METHODS else HttpResponseNotAllowed(METHODS)
+        if request.method not in METHODS:
+            return HttpResponseNotAllowed(METHODS)
+        return form_view(self, request)
 
     @viewing
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show one schedule. The list and the admin log link here."""
-        if (schedule := self.get_object(request, unquote(object_id))) is None:
+        schedule = self.get_object(request, unquote(object_id))
+        if schedule is None:
             return self.not_found(request, object_id)
         return self.page(request, "schedule/detail.html", detail_context(self, request, schedule))
 
     def edit_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Show or save the form that changes a schedule."""
-        return self._guarded(request, object_id, EDIT, form_view)
+        return self._view_of_schedule(request, object_id, EDIT_PERMISSIONS, form_view)
 
     def named_action_view(self, request: HttpRequest, name: str, object_id: str) -> HttpResponse:
         """Show or carry out the action of this name."""
         action = next(action for action in ACTIONS if action.name == name)
-        return self._guarded(request, object_id, action.permissions, partial(_action_view, action=action))
+        return self._view_of_schedule(request, object_id, action.permissions, partial(_action_view, action=action))
 
-    def _guarded(
+    def _view_of_schedule(
         self, request: HttpRequest, object_id: str, permissions: tuple[str, ...], view: Callable[..., HttpResponse]
     ) -> HttpResponse:
         """Check the permission and the method, and call `view` with the schedule."""
@@ -110,7 +115,9 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
         if request.method not in METHODS:
             return HttpResponseNotAllowed(METHODS)
         schedule = self.get_object(request, unquote(object_id))
-        return self.not_found(request, object_id) if schedule is None else view(self, request, schedule)
+        if schedule is None:
+            return self.not_found(request, object_id)
+        return view(self, request, schedule)
 
     # --- the list -----------------------------------------------------------------------------------------
 
@@ -128,7 +135,9 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     ) -> tuple[QuerySet[Any], bool]:
         """Search for the whole term. Django would add a condition for each word."""
         term = search_term.strip()
-        return queryset.filter(Q(name__icontains=term) | Q(task__icontains=term)) if term else queryset, False
+        if term:
+            queryset = queryset.filter(Q(name__icontains=term) | Q(task__icontains=term))
+        return queryset, False  # The results have no duplicates.
 
     def attach_display_data(self, request: HttpRequest, rows: Sequence[Any]) -> None:
         """Attach to each schedule the outcome of its last run, loading all those jobs in one query."""
@@ -159,7 +168,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
         """Return the time of the next run, unless the schedule is paused or removed."""
-        return formatting.EMPTY_VALUE if obj.state in {"paused", "removed"} else formatting.timestamp(obj.next_slot)
+        return formatting.EMPTY_VALUE if obj.state in DISABLED_STATES else formatting.timestamp(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
@@ -173,98 +182,22 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
 
 
 def _action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, action: ScheduleAction) -> HttpResponse:
-    back = admin.url("change", schedule.pk)
-    then = admin.url("changelist") if action.destroys else back
-    return action_view(admin, request, action, {"name": schedule.name}, back, lambda document: then)
-
-
-# --- The page of one schedule -------------------------------------------------------------------------------
-
-
-def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
-    """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
-    task, skips = task_at(schedule.task), read_skips(schedule.skips)
-    runs = read_runs(schedule.history, schedule.last_job_id, schedule.last_slot)
-    jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
-    contents = Contents(Code("task", task), schedule.payload)
-    # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
-    schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)
-    is_enabled = schedule.state not in {"paused", "removed"}
-    facts = [
-        (gettext("timing"), shown_timing(timing_of(schedule))),
-        (gettext("next run"), formatting.timestamp(schedule.next_slot) if is_enabled else formatting.EMPTY_VALUE),
-        (gettext("last run"), formatting.timestamp(schedule.last_slot) or formatting.EMPTY_VALUE),
-        (gettext("last outcome"), last_outcome(schedule, jobs)),
-        (gettext("missed slots"), MISSED_CHOICES.get(schedule.missed, schedule.missed)),
-        (gettext("maximum number of missed slots"), schedule.max_missed if schedule.missed == "all" else None),
-        (gettext("overlap"), OVERLAP_CHOICES.get(schedule.overlap, schedule.overlap)),
-        (gettext("source"), SOURCES["runtime" if schedule.declared_by is None else "code"]),
-        (gettext("queue"), schedule.queue),
-        (gettext("priority"), schedule.priority),
-        (gettext("backend"), schedule.backend),
-        (gettext("created at"), formatting.timestamp(schedule.created_at)),
-    ]
-    return {
-        "title": formatting.printable(schedule.name),
-        "crumb": formatting.printable(schedule.name),
-        "state": shown_state(schedule.state),
-        "explanation": _explanation(schedule),
-        "buttons": _buttons(admin, request, schedule),
-        "history_url": admin.url("history", schedule.pk),
-        "facts": [(label, value) for label, value in facts if value is not None],
-        "task": path_html(schedule.task),
-        "is_task_missing": task is None,
-        "arguments": formatting.pretty(contents.document),
-        "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
-        "runs": [
-            {"at": formatting.timestamp(run.slot), "manual": run.manual, "job": jobs.shown(run.job_id)} for run in runs
-        ],
-        "skips": [
-            {
-                "first": formatting.timestamp(skip.first),
-                "last": formatting.timestamp(skip.last),
-                "count": gettext("many") if skip.count is None else formatting.number(skip.count),
-                "reason": skip_reason(skip),
-                "job": jobs.shown(skip.job_id),
-            }
-            for skip in skips
-        ],
-        "traceback": schedule.error,
-        "error_at": formatting.timestamp(schedule.error_at),
-    }
-
-
-def _explanation(schedule: Any) -> str:
-    return {
-        "active": gettext("Workers enqueue a job at each scheduled time."),
-        "paused": formatting.paused_by(schedule.paused_by, schedule.paused_at),
-        "failing": gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
-        if schedule.error
-        else gettext("Its jobs are failing. See the recent runs below."),
-        "late": gettext("Its next run is overdue. Check that a worker with the current code is running."),
-        "removed": gettext("No running worker declares this schedule, so it does not run."),
-    }[schedule.state]
-
-
-def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dict[str, Any]]:
-    buttons: list[dict[str, Any]] = [
-        {"label": action.label, "url": admin.url(action.name, schedule.pk), "destroys": action.destroys}
-        for action in ACTIONS
-        if admin.has_all(request, *action.permissions) and action.applies_to(schedule)
-    ]
-    if admin.has_all(request, *EDIT) and not why_not_editable(schedule):
-        buttons.insert(0, {"label": gettext("Edit"), "url": admin.url("edit", schedule.pk)})
-    return buttons
+    """Show or carry out an action. It leads back to the schedule's page, or to the list once the schedule is deleted."""
+    schedule_url = admin.url("change", schedule.pk)
+    success_url = admin.url("changelist") if action.destroys else schedule_url
+    return action_view(admin, request, action, {"name": schedule.name}, schedule_url, lambda document: success_url)
 
 
 # --- Adding and editing a schedule that is created at run time ----------------------------------------------
 
-OPTIONS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
-
 
 @sensitive_variables()
 def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None = None) -> HttpResponse:
-    """Show, preview or save the form. The caller checks the permission."""
+    """
+    Show the form, or save it. A POST without "_save" only previews the next runs. The caller checks the permission.
+
+    If no task may be scheduled ("needs_setting") or this schedule cannot be edited ("refusal"), the page says so instead.
+    """
     context: dict[str, Any]
     if schedule is None:
         title = gettext("Add schedule")
@@ -294,25 +227,34 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
 def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
     """Write the schedule and its log entry, or raise InvalidSchedule and write nothing. Locks: schedules."""
     user: Any = request.user
-    name, edited = form.cleaned_data["name"], form.schedule
+    name = form.cleaned_data["name"]
+    is_adding = form.schedule is None
     name_is_taken = InvalidSchedule(gettext("A schedule with this name already exists."), field="name")
     with transaction.atomic(using=database()):
         stored = store.lock(name)
-        if edited is None and stored is not None:
+        if is_adding and stored is not None:
             raise name_is_taken
-        # `edited` is the schedule as it was read earlier, without a lock. The form took the task and the values of masked
-        # arguments from it, so refuse to save if the schedule has changed since.
-        if edited is not None and (stored is None or stored.definition != store.definition_of(edited)):
+        # The form has read its schedule without a lock, and took the task and the values of masked arguments from it. So
+        # refuse to save if the schedule has changed since.
+        if form.schedule is not None and (stored is None or stored.definition != store.definition_of(form.schedule)):
             raise InvalidSchedule(gettext("The schedule was changed or deleted in the meantime. Reload the page."))
+
         options = {option: form.cleaned_data[option] for option in OPTIONS}
         created = operations.schedule(name, form.load_task(), **options).created
         # Another transaction has just added a schedule with this name. Raising rolls back our overwrite of it.
-        if edited is None and not created:
+        if is_adding and not created:
             raise name_is_taken
         saved = Schedule.objects.using(database()).only("name").get(name=name)
-        # Only the labels of fields are logged, never values. Django translates the labels when it shows the entry.
-        with override(None):
-            labels = [str(form.fields[field].label) for field in form.changed_data]
-        change: list[Any] = [{"added": {}}] if created else [{"changed": {"fields": labels}}] if labels else []
-        LogEntry.objects.log_actions(user.pk, [saved], ADDITION if created else CHANGE, change)
+        LogEntry.objects.log_actions(
+            user.pk, [saved], ADDITION if created else CHANGE, _log_message(form, created=created)
+        )
     return saved
+
+
+def _log_message(form: ScheduleForm, *, created: bool) -> list[Any]:
+    """Return the message of the admin log entry, in Django's format. It names the changed fields, but never their values."""
+    if created:
+        return [{"added": {}}]
+    with override(None):  # Django translates the labels when it shows the entry.
+        labels = [str(form.fields[field].label) for field in form.changed_data]
+    return [{"changed": {"fields": labels}}] if labels else []

@@ -1,4 +1,4 @@
-"""The state of a schedule, and the filters of the list."""
+"""The state of a schedule, the filters of the list, and what became of a schedule's last run."""
 
 from __future__ import annotations
 
@@ -29,6 +29,7 @@ from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.stats import LATE_AFTER
 
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
+DISABLED_STATES: Final = {"paused", "removed"}  # A schedule in these states has no next run.
 
 _STORED_STATE: Final = RawSQL(sql.STATE, (), output_field=CharField())  # noqa: S611
 # The admin shows an active schedule as "late" if it is overdue. Now() is the database's clock.
@@ -76,7 +77,11 @@ class SourceFilter(ChoiceFilter):
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the schedules from this source."""
-        return queryset.filter(declared_by__isnull=value == "runtime") if value in SOURCES else queryset.none()
+        if value == "code":
+            return queryset.filter(declared_by__isnull=False)
+        if value == "runtime":
+            return queryset.filter(declared_by__isnull=True)
+        return queryset.none()
 
 
 # --- What became of a schedule's last scheduled run, and why runs were skipped ------------------------------
@@ -104,15 +109,18 @@ class JobLinks:
     """The states of some jobs, read in one query, and links to them."""
 
     def __init__(self, admin: PgbusAdmin, request: HttpRequest, ids: Iterable[int | None]) -> None:
-        self._admin, self._request = admin, request
-        self._states = {job.id: job.state for job in stats.jobs([id for id in ids if isinstance(id, int)])}
+        self._admin = admin
+        self._request = request
+        jobs = stats.jobs([id for id in ids if isinstance(id, int)])
+        self._states = {job.id: job.state for job in jobs}
 
     def shown(self, id: int | None) -> SafeString | str:
         """Return a job's state and id. The id is a link if the user may see the job."""
         if not isinstance(id, int):
             return formatting.EMPTY_VALUE
         name = gettext("Job %(id)s") % {"id": id}
-        if (state := self._states.get(id)) is None:
+        state = self._states.get(id)
+        if state is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
         link = formatting.link(self._admin.link(self._request, TABLES[state], "change", id), name)
         label, kind = JOB_STATES[state]
@@ -131,7 +139,7 @@ def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
     template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
     if schedule.error:
         return format_html(template, "lost", gettext("error"), formatting.error_summary("", schedule.error))
-    skips = read_skips(schedule.skips)
-    if skips and skips[0].after_job_id == schedule.last_job_id:
+    skips = read_skips(schedule.skips)  # newest first
+    if skips and skips[0].after_job_id == schedule.last_job_id:  # No job was enqueued after that skip.
         return format_html(template, "waiting", singular("skipped"), skip_reason(skips[0]))
     return jobs.shown(schedule.last_job_id)

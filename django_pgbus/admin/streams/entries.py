@@ -41,11 +41,11 @@ class Masking:
         reason = why_hidden(stream)
         return cls(sensitive=sensitive_keys(stream.name), hidden_because=reason)
 
-    def shown(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:
+    def payload_context(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:
         """Return the masked `payload` as `render` formats it, or the `problem` that prevents showing it."""
         if self.hidden_because:
             return {"payload": MASK}
-        if entry.payload is None:
+        if entry.payload is None:  # It exceeded the query's `max_bytes`.
             return {"problem": gettext("The payload is too large to show here.")}
         try:
             document = masked_by_key(json.loads(entry.payload), self.sensitive)
@@ -56,19 +56,19 @@ class Masking:
 
 def list_context(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState) -> dict[str, Any]:
     """Return the context for one page of entries, newest first, from the position or time in the parameter `from`."""
-    given = clean_parameter(request.GET, "from")
+    start_text = clean_parameter(request.GET, "from")
     context = {
         "title": gettext("Entries of stream %(name)s") % {"name": formatting.printable(stream.name)},
-        "given": formatting.printable(given),
+        "given": formatting.printable(start_text),
         "zone": get_current_timezone_name(),
     }
     try:
-        start = _start(stream, given)
+        start = _start_position(stream, start_text)
     except ValueError as error:
         return {**context, "error": str(error)}
     masking = Masking.of(stream)
-    found = browsing.entries_up_to(stream.id, start, limit=PAGE_ENTRIES + 1, max_bytes=MAX_PREVIEWED_BYTES)
-    newer = browsing.positions_after(stream.id, start, limit=PAGE_ENTRIES)
+    entries = browsing.entries_up_to(stream.id, start, limit=PAGE_ENTRIES + 1, max_bytes=MAX_PREVIEWED_BYTES)
+    newer_positions = browsing.positions_after(stream.id, start, limit=PAGE_ENTRIES)
     url = admin.url("entries", stream.id)
     return {
         **context,
@@ -78,28 +78,32 @@ def list_context(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamS
                 "position": formatting.number(entry.position),
                 "url": admin.url("position", stream.id, entry.position),
                 "appended": formatting.timestamp(entry.appended_at),
-                **masking.shown(entry, _preview),
+                **masking.payload_context(entry, _preview),
             }
-            for entry in found[:PAGE_ENTRIES]
+            for entry in entries[:PAGE_ENTRIES]
         ],
-        "newer_url": f"{url}?from={newer[-1]}" if newer else "",
-        "older_url": f"{url}?from={found[-1].position}" if len(found) > PAGE_ENTRIES else "",
+        # A page starts at its newest entry. For the older page, that is the one extra entry that was read.
+        "newer_url": f"{url}?from={newer_positions[-1]}" if newer_positions else "",
+        "older_url": f"{url}?from={entries[-1].position}" if len(entries) > PAGE_ENTRIES else "",
     }
 
 
 def entry_context(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState, position: int) -> dict[str, Any]:
     """Return the context for the page of one position, which may have no entry."""
-    found = browsing.entries_up_to(stream.id, position, limit=2, max_bytes=MAX_LOADED_BYTES)
-    older = [entry.position for entry in found if entry.position < position]
+    # The entry itself, if it exists, and the one before it. Positions have gaps, so neighbours must be looked up.
+    entries = browsing.entries_up_to(stream.id, position, limit=2, max_bytes=MAX_LOADED_BYTES)
+    older = [entry.position for entry in entries if entry.position < position]
     newer = browsing.positions_after(stream.id, position, limit=1)
     context = {
         "title": gettext("Entry %(position)s") % {"position": formatting.number(position)},
         "newer_url": admin.url("position", stream.id, newer[0]) if newer else "",
         "older_url": admin.url("position", stream.id, older[0]) if older else "",
     }
-    if not found or found[0].position != position:
+    if not entries or entries[0].position != position:
         return context
-    entry, masking = found[0], Masking.of(stream)
+
+    entry = entries[0]
+    masking = Masking.of(stream)
     time = formatting.exact_timestamp(entry.appended_at)
     return {
         **context,
@@ -107,8 +111,9 @@ def entry_context(admin: ObjectActionAdmin, request: HttpRequest, stream: Stream
         "entry": {
             "position": formatting.number(position),
             "appended": formatting.timestamp(entry.appended_at),
-            **masking.shown(entry, formatting.pretty),
+            **masking.payload_context(entry, formatting.pretty),
         },
+        # A button for each group that has got this far, which rewinds it to the time of this entry.
         "rewinds": [
             {
                 "group": formatting.printable(group.name),
@@ -120,12 +125,14 @@ def entry_context(admin: ObjectActionAdmin, request: HttpRequest, stream: Stream
     }
 
 
-def _start(stream: StreamState, given: str) -> int:
+def _start_position(stream: StreamState, text: str) -> int:
     """Return the highest position to list. Raises ValueError if the text is neither a position nor a time."""
-    if not given:
+    if not text:
         return browsing.MAX_POSITION
-    position = parse_position(given)
-    return browsing.position_at(stream.id, parse_time(given)) if position is None else position
+    position = parse_position(text)
+    if position is not None:
+        return position
+    return browsing.position_at(stream.id, parse_time(text))
 
 
 def _preview(document: Any) -> str:

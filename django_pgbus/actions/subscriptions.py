@@ -1,0 +1,69 @@
+"""The action of the admin's Events page, which removes a subscription."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.conf import database
+from django_pgbus.events import subscriptions
+from django_pgbus.events.models import Subscription
+from django_pgbus.reporting import formatting
+
+
+class Unbind(Action):
+    """Remove the subscription of one handler to one pattern."""
+
+    name = "unbind"
+    permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
+    label = _("Unbind")
+    gone = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
+
+    def find(self, query: Data) -> Subscription | None:
+        """Return the subscription, or None if it no longer exists."""
+        handler = query.get("handler", "")
+        pattern = query.get("pattern", "")
+        if "\x00" in handler + pattern:  # PostgreSQL rejects this character.
+            return None
+        rows = Subscription.objects.using(database())
+        return rows.filter(handler=handler, pattern=pattern).first()
+
+    def ask(self, subscription: Subscription) -> Confirmation:
+        """Return the confirmation."""
+        params = _text_params(subscription)
+        return Confirmation(
+            title=gettext("Unbind %(handler)s from %(pattern)s?") % params,
+            warning=gettext(
+                "This handler will no longer receive new events through the pattern %(pattern)s. Events that were already "
+                "published are still delivered. Remove the subscription from your code too, or the next worker that "
+                "starts will create it again."
+            )
+            % params,
+            button=_("Unbind"),
+            destroys=True,
+        )
+
+    def carry_out(self, subscription: Subscription, data: Data, log: Operator) -> Result:
+        """Remove the subscription and write the admin log entry in one transaction."""
+        params = _text_params(subscription)
+        text = gettext("Unbound from %(pattern)s.") % params
+
+        def unbind() -> int:
+            return len(subscriptions.unbind(subscription.handler, subscription.pattern, by=log.by))
+
+        if not log.change(subscription, unbind, text):
+            raise RefusedError(self.gone)
+        return Result(gettext("Handler %(handler)s was unbound from %(pattern)s.") % params)
+
+
+UNBIND: Final = Unbind()
+
+
+def _text_params(subscription: Subscription) -> dict[str, str]:
+    return {
+        "handler": formatting.printable(subscription.handler),
+        "pattern": formatting.printable(subscription.pattern),
+    }
