@@ -43,7 +43,7 @@ UNBOUNDED = [
     # Only a request to the admin calls this.
     "tasks/reruns.py: one_request_at_a_time",
     # This rolls back the blocks that a job has left open, and begins none.
-    "postgres/cleanup.py: _close",
+    "postgres/cleanup.py: _restore",
     # This applies `atomic()` and `bounded()` as decorators.
     "postgres/idle_transactions.py: atomically",
 ]
