@@ -16,31 +16,55 @@ from django.db import DatabaseError, connections
 
 from django_pgbus import features
 from django_pgbus.conf import database
-from django_pgbus.doctor import permissions, problems, project, schema, server, vacuum, workload
+from django_pgbus.doctor import (
+    brokers,
+    connection_limits,
+    permissions,
+    problems,
+    project,
+    queues,
+    schema,
+    sequences,
+    server,
+    server_settings,
+    streams,
+    tasks,
+    vacuum,
+    workers,
+)
+from django_pgbus.events import doctor as events_doctor
 from django_pgbus.plugins.findings import Check, Finding, Findings, Grade, first_line
 from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
+from django_pgbus.schedules import doctor as schedules_doctor
+from django_pgbus.workflows import doctor as workflows_doctor
 
 STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
 
+# The checks that need the database, by the subject under which their findings are printed.
 CHECKS: Final[dict[str, Check]] = {
     "database": server.server,
-    "settings": server.configuration,
+    "settings": server_settings.check,
     "schema": schema.migrations,
     "tables": schema.tables,
-    "sequences": schema.sequence_values,
+    "sequences": sequences.check,
     "permissions": permissions.check,
     "exposure": permissions.exposure,
     "notifications": server.notifications,
-    "connections": server.connection_limits,
-    "workers": workload.workers,
-    "heartbeats": workload.heartbeats,
-    "queues": workload.queues,
-    "features": workload.required_features,
-    "overrides": workload.overrides,
-    "dead letters": workload.dead_letters,
-    "locks": workload.locks,
-    "tasks": workload.tasks,
-    **dict(features.collect("doctor", "CHECKS")),
+    "connections": connection_limits.check,
+    "workers": workers.versions,
+    "heartbeats": workers.heartbeats,
+    "queues": queues.check,
+    "features": workers.required_features,
+    "overrides": workers.overrides,
+    "dead letters": problems.dead_letters,
+    "locks": problems.locks,
+    "tasks": tasks.check,
+    "events": events_doctor.check,
+    "workflows": workflows_doctor.check,
+    "schedules": schedules_doctor.check,
+    "streams": streams.check,
+    "brokers": brokers.check,
+    **dict(features.collect("doctor", "CHECKS")),  # those of the installed apps that are features
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }
@@ -57,27 +81,33 @@ def examine() -> Findings:
         yield Finding(Grade.FAIL, "database", str(error))
         return
     yield from _run_check("routing", project.routing)
-    before = connections[alias]
-    connection = own_connection("doctor")
+    yield from _examine_database(alias)
+
+
+def _examine_database(alias: str) -> Findings:
+    """Run `CHECKS` on a connection of the doctor's own, so that its timeout does not stay on the caller's connection."""
+    callers_connection = connections[alias]
+    connection = own_connection("doctor")  # This replaces `connections[alias]`.
     try:
         connection.connect()
         STATEMENT_TIMEOUT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
     except Exception as error:
-        yield Finding(
-            Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {first_line(error)}", "Check DATABASES."
-        )
+        text = f"cannot connect to alias {alias!r}: {first_line(error)}"
+        yield Finding(Grade.FAIL, "database", text, "Check DATABASES.")
     else:
-        reported = cache(problems.read)
+        # Many checks also show problems of `pgbus status`, whose report is read only once.
+        read_problems = cache(problems.read)
         for subject, check in CHECKS.items():
-            yield from problems.merged(subject, _run_check(subject, check), reported)
+            yield from problems.merged(subject, _run_check(subject, check), read_problems)
     finally:
         close(connection)
-        connections[alias] = before
+        connections[alias] = callers_connection
 
 
 def _run_check(subject: str, check: Check) -> Findings:
     try:
         yield from check()
     except Exception as error:
+        # A database error may be only a timeout or a missing privilege, and does not show that anything is broken.
         grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
         yield Finding(grade, subject, f"the check could not run: {first_line(error)}")

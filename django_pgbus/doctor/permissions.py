@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from django_pgbus.doctor import sql
+from django_pgbus.doctor import permissions_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 
 # The functions that pgbus calls.
@@ -36,53 +36,48 @@ VISITOR_ROLES: Final = ("anon", "authenticated")
 
 def check() -> Findings:
     """Check the privileges on the schema, tables, sequences and functions."""
-    me = sql.ROLE.row()
-    rows = sql.MISSING_PRIVILEGES.rows()
-    found = [finding for row in rows for finding in _relation(me.role, row)]
-    if not any(row.name == "pgbus_messages" for row in rows):
-        closed = [_lacks(me.role, "USAGE", row.name, "SCHEMA ") for row in sql.CLOSED_SCHEMAS.rows()]
-        found += closed or [
-            Finding(
-                Grade.FAIL,
-                "permissions",
-                f"role {me.role} has no table pgbus_messages in its search_path",
-                "Run `manage.py migrate`, or add the schema of the tables to the search_path of the role.",
-                "search_path",
-            )
-        ]
-    found += [
-        _lacks(me.role, "EXECUTE", row.name, "FUNCTION ") for row in sql.FORBIDDEN_FUNCTIONS.rows(names=[*FUNCTIONS])
-    ]
-    found += [_lacks(me.role, "SELECT", row.name) for row in sql.FORBIDDEN_VIEWS.rows(names=[*VIEWS])]
-    yield from found
-    if not found:
-        sees = "" if me.sees_all else "; it cannot see the age of other roles' transactions (GRANT pg_read_all_stats)"
-        yield Finding(Grade.OK, "permissions", f"role {me.role} has all privileges that a worker needs{sees}")
-
-
-def exposure() -> Findings:
-    """Warn if Supabase's default grants let visitors read the arguments of jobs, or enqueue any task."""
-    rows = sql.EXPOSED_TABLES.rows(roles=[*VISITOR_ROLES])
-    if not rows:
-        yield Finding(Grade.OK, "exposure", f"no pgbus table is open to the role {' or '.join(VISITOR_ROLES)}")
+    current = permissions_sql.ROLE.row()
+    findings = list(_missing_privileges(current.role))
+    if findings:
+        yield from findings
         return
-    roles = ", ".join(sorted({role for row in rows for role in row.roles}))
-    # Migrations and streams create more tables, which would get the default grants again.
-    defaults = (
-        f"ALTER DEFAULT PRIVILEGES FOR ROLE {owner} IN SCHEMA {schema} REVOKE ALL ON TABLES FROM {roles};"
-        for owner, schema in sorted({(row.owner, row.schema) for row in rows})
-    )
-    yield Finding(
-        Grade.WARN,
-        "exposure",
-        f"{len(rows)} pgbus table(s) are open to {roles}, so anyone who can use Supabase's Data API may be able to "
-        "read jobs and enqueue any task",
-        f"{' '.join(defaults)} REVOKE ALL ON {', '.join(row.name for row in rows)} FROM PUBLIC, {roles};",
-        rows[0].schema,
-    )
+
+    text = f"role {current.role} has all privileges that a worker needs"
+    if not current.sees_all:
+        text += "; it cannot see the age of other roles' transactions (GRANT pg_read_all_stats)"
+    yield Finding(Grade.OK, "permissions", text)
 
 
-def _lacks(role: str, privileges: str, name: str, kind: str = "") -> Finding:
+def _missing_privileges(role: str) -> Findings:
+    relations = permissions_sql.MISSING_PRIVILEGES.rows()  # a row for each visible table and sequence, faulty or not
+    for relation in relations:
+        yield from _relation_findings(role, relation)
+    if not any(relation.name == "pgbus_messages" for relation in relations):
+        yield from _why_tables_are_invisible(role)
+
+    for function in permissions_sql.FORBIDDEN_FUNCTIONS.rows(names=list(FUNCTIONS)):
+        yield _missing_privilege(role, "EXECUTE", function.name, kind="FUNCTION ")
+    for view in permissions_sql.FORBIDDEN_VIEWS.rows(names=list(VIEWS)):
+        yield _missing_privilege(role, "SELECT", view.name)
+
+
+def _why_tables_are_invisible(role: str) -> Findings:
+    # PostgreSQL leaves a schema out of the search path if the role lacks USAGE on it.
+    closed_schemas = permissions_sql.CLOSED_SCHEMAS.rows()
+    for schema in closed_schemas:
+        yield _missing_privilege(role, "USAGE", schema.name, kind="SCHEMA ")
+    if not closed_schemas:
+        yield Finding(
+            Grade.FAIL,
+            "permissions",
+            f"role {role} has no table pgbus_messages in its search_path",
+            "Run `manage.py migrate`, or add the schema of the tables to the search_path of the role.",
+            "search_path",
+        )
+
+
+def _missing_privilege(role: str, privileges: str, name: str, kind: str = "") -> Finding:
+    """`kind` is the word that GRANT needs before the name, with its space. Tables, sequences and views need none."""
     return Finding(
         Grade.FAIL,
         "permissions",
@@ -92,28 +87,52 @@ def _lacks(role: str, privileges: str, name: str, kind: str = "") -> Finding:
     )
 
 
-def _relation(role: str, row: Any) -> Findings:
+def _relation_findings(role: str, relation: Any) -> Findings:
     """Report a table or sequence on which the role lacks privileges, cannot see all rows or cannot manage partitions."""
-    if row.lacking:
-        yield _lacks(role, ", ".join(row.lacking), row.name)
-    if row.hides_rows:
+    if relation.lacking:
+        yield _missing_privilege(role, ", ".join(relation.lacking), relation.name)
+    if relation.hides_rows:
         yield Finding(
             Grade.FAIL,
             "permissions",
-            f"row level security may hide rows of {row.name} from the role {role}",
-            f"ALTER TABLE {row.name} DISABLE ROW LEVEL SECURITY, or ALTER ROLE {_quoted(role)} BYPASSRLS.",
-            row.name,
+            f"row level security may hide rows of {relation.name} from the role {role}",
+            f"ALTER TABLE {relation.name} DISABLE ROW LEVEL SECURITY, or ALTER ROLE {_quoted(role)} BYPASSRLS.",
+            relation.name,
         )
-    if row.is_unmanaged:
+    if relation.is_unmanaged:  # only for a stream's table; `manager` is the role that should own it
         yield Finding(
             Grade.WARN,
             "permissions",
-            f"role {role} cannot manage {row.name}, so workers cannot create or drop its partitions",
-            f"ALTER TABLE {row.name} OWNER TO {row.manager}, and its partitions too; "
-            f"GRANT CREATE ON SCHEMA {row.schema} TO {row.manager};",
-            row.name,
+            f"role {role} cannot manage {relation.name}, so workers cannot create or drop its partitions",
+            f"ALTER TABLE {relation.name} OWNER TO {relation.manager}, and its partitions too; "
+            f"GRANT CREATE ON SCHEMA {relation.schema} TO {relation.manager};",
+            relation.name,
         )
 
 
 def _quoted(role: str) -> str:
     return '"{}"'.format(role.replace('"', '""'))
+
+
+def exposure() -> Findings:
+    """Warn if Supabase's default grants let visitors read the arguments of jobs, or enqueue any task."""
+    tables = permissions_sql.EXPOSED_TABLES.rows(roles=list(VISITOR_ROLES))
+    if not tables:
+        yield Finding(Grade.OK, "exposure", f"no pgbus table is open to the role {' or '.join(VISITOR_ROLES)}")
+        return
+
+    roles = ", ".join(sorted({role for table in tables for role in table.roles}))
+    table_names = ", ".join(table.name for table in tables)
+    # Migrations and streams create more tables, which would get the default grants again.
+    revoke_defaults = " ".join(
+        f"ALTER DEFAULT PRIVILEGES FOR ROLE {owner} IN SCHEMA {schema} REVOKE ALL ON TABLES FROM {roles};"
+        for owner, schema in sorted({(table.owner, table.schema) for table in tables})
+    )
+    yield Finding(
+        Grade.WARN,
+        "exposure",
+        f"{len(tables)} pgbus table(s) are open to {roles}, so anyone who can use Supabase's Data API may be able to "
+        "read jobs and enqueue any task",
+        f"{revoke_defaults} REVOKE ALL ON {table_names} FROM PUBLIC, {roles};",
+        tables[0].schema,
+    )

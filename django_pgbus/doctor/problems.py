@@ -2,6 +2,8 @@
 Add the problems that `pgbus status` reports to the doctor's findings, so that the doctor calls none of them "ok".
 
 They are warnings, which leave the exit code alone: a dead letter must not block the deployment of its fix.
+A *subject* is the name of one of the doctor's checks. The `where` of a problem or finding names the object that it is about,
+such as a queue, and is empty if it is about the whole subject.
 """
 
 from __future__ import annotations
@@ -13,10 +15,9 @@ from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
 from django_pgbus.reporting.health import Problem, health_report
 from django_pgbus.reprs import escaped
 
-# The check that shows a problem, by the problem's code or else by its admin page.
-SUBJECTS: Final = {
-    "unresponsive_workers": "heartbeats",
-    "dead_rows": "autovacuum",
+# The check that shows a problem is found by the problem's code, or else by its admin page.
+SUBJECTS_BY_CODE: Final = {"unresponsive_workers": "heartbeats", "dead_rows": "autovacuum"}
+SUBJECTS_BY_PAGE: Final = {
     "worker": "workers",
     "queuestate": "queues",
     "blockedexecution": "features",
@@ -30,8 +31,10 @@ SUBJECTS: Final = {
     "inboxstate": "brokers",
     "database": "transactions",
 }
+SUBJECTS_WITH_PROBLEMS: Final = frozenset({*SUBJECTS_BY_CODE.values(), *SUBJECTS_BY_PAGE.values()})
+
 # A check finds these problems itself, because it fails for them or says more. They are added only if it has missed them.
-EXAMINED: Final = frozenset(
+CODES_THAT_CHECKS_FIND: Final = frozenset(
     {
         "unresponsive_workers",
         "unserved_queue",
@@ -66,25 +69,57 @@ def read() -> Sequence[Problem] | Exception:
         return error
 
 
-def merged(subject: str, findings: Findings, reported: Callable[[], Sequence[Problem] | Exception]) -> Findings:
-    """Yield a check's findings and the problems of its subject. A problem replaces the "ok" that it contradicts."""
-    found = reported() if subject in SUBJECTS.values() else ()
-    if isinstance(found, Exception):
-        yield from (own_finding for own_finding in findings if own_finding.grade is not Grade.OK)
-        yield Finding(Grade.WARN, subject, f"the status could not be read: {first_line(found)}")
+def merged(subject: str, findings: Findings, read_problems: Callable[[], Sequence[Problem] | Exception]) -> Findings:
+    """Yield a check's findings and the problems of its subject. `read_problems` returns the result of `read()`."""
+    if subject not in SUBJECTS_WITH_PROBLEMS:
+        yield from findings
         return
-    problems = [
-        problem for problem in found if (SUBJECTS.get(problem.code) or SUBJECTS.get(problem.page, "queues")) == subject
-    ]
-    contradicted = {(subject, where) for problem in problems for where in ("", problem.where)}
-    named: set[str] = set()
+
+    result = read_problems()
+    if isinstance(result, Exception):
+        # Without the problems, nothing can be called "ok".
+        yield from (finding for finding in findings if finding.grade is not Grade.OK)
+        yield Finding(Grade.WARN, subject, f"the status could not be read: {first_line(result)}")
+    else:
+        problems = [problem for problem in result if _subject_of(problem) == subject]
+        yield from _merge(subject, findings, problems)
+
+
+def _subject_of(problem: Problem) -> str:
+    if problem.code in SUBJECTS_BY_CODE:
+        return SUBJECTS_BY_CODE[problem.code]
+    return SUBJECTS_BY_PAGE.get(problem.page, "queues")
+
+
+def _merge(subject: str, findings: Findings, problems: Sequence[Problem]) -> Findings:
+    """Yield the findings, except each "ok" that a problem contradicts, and then the problems that they have missed."""
+    reported_objects: set[str] = set()
     for finding in findings:
-        if finding.grade is not Grade.OK:
-            named |= {"", finding.where} if finding.where else set()
-            yield finding
-        elif (finding.subject, finding.where) not in contradicted:
-            yield finding
+        if finding.grade is Grade.OK:
+            if finding.subject == subject and _is_contradicted(finding, problems):
+                continue
+        elif finding.where:
+            # A complaint about one object also covers a problem that names none, such as "2 schedules are late".
+            reported_objects |= {finding.where, ""}
+        yield finding
+
     for problem in problems:
-        if problem.code not in EXAMINED or problem.where not in named:
+        is_reported = problem.code in CODES_THAT_CHECKS_FIND and problem.where in reported_objects
+        if not is_reported:
             text = escaped(f"{problem.subject}: {problem.cause}").removesuffix(".")
             yield Finding(Grade.WARN, subject, text, problem.action or "See the admin's overview.", problem.where)
+
+
+def _is_contradicted(ok_finding: Finding, problems: Sequence[Problem]) -> bool:
+    """Any problem contradicts an "ok" for the whole subject, but only its own problem contradicts that for one object."""
+    return any(ok_finding.where in {"", problem.where} for problem in problems)
+
+
+def dead_letters() -> Findings:
+    """Say that there are no dead letters. `merged()` replaces this finding if there are."""
+    yield Finding(Grade.OK, "dead letters", "none")
+
+
+def locks() -> Findings:
+    """Say that no key has a problem. `merged()` replaces this finding if one has."""
+    yield Finding(Grade.OK, "locks", "no key is stuck or halted, and no circuit breaker is open")

@@ -7,7 +7,7 @@ from importlib.util import find_spec
 from typing import Final
 
 from django.apps import apps
-from django.conf import settings as project
+from django.conf import settings
 from django.core import checks
 from django.core.checks import CheckMessage
 from django.db import connections, router
@@ -33,18 +33,27 @@ def configuration() -> Findings:
 
 def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str) -> Findings:
     """Yield a finding for each pgbus system check message, or one OK finding with the text `ok_text` if there are none."""
-    ours = [message for message in messages if (message.id or "").startswith("pgbus.") and not message.is_silenced()]
-    for message in ours:
-        bad = message.is_serious() or message.id in FAILING_WARNINGS
-        grade = Grade.FAIL if bad else Grade.WARN if message.level >= checks.WARNING else Grade.OK
-        yield Finding(grade, subject, f"{message.msg} ({message.id})", str(message.hint or ""), str(message.id))
-    if not ours:
+    pgbus_messages = [message for message in messages if _is_from_pgbus(message) and not message.is_silenced()]
+    for message in pgbus_messages:
+        text = f"{message.msg} ({message.id})"
+        yield Finding(_grade_of(message), subject, text, str(message.hint or ""), str(message.id))
+    if not pgbus_messages:
         yield Finding(Grade.OK, subject, ok_text)
+
+
+def _is_from_pgbus(message: CheckMessage) -> bool:
+    return (message.id or "").startswith("pgbus.")
+
+
+def _grade_of(message: CheckMessage) -> Grade:
+    if message.is_serious() or message.id in FAILING_WARNINGS:
+        return Grade.FAIL
+    return Grade.WARN if message.level >= checks.WARNING else Grade.OK
 
 
 def driver() -> Findings:
     """Warn if the project may have been written for psycopg2. `celery-check` reports this as pgbus.W037."""
-    if find_spec("psycopg2") and "pgbus.W037" not in project.SILENCED_SYSTEM_CHECKS:
+    if find_spec("psycopg2") and "pgbus.W037" not in settings.SILENCED_SYSTEM_CHECKS:
         yield Finding(
             Grade.WARN,
             "driver",
@@ -62,24 +71,28 @@ def patches() -> Findings:
 
 def routing() -> Findings:
     """Check that all pgbus models are read and written on one database alias, also in tests."""
-    found = [*_misrouted_models(), *_second_test_database()]
-    yield from found or [Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")]
+    findings = [*_misrouted_models(), *_second_test_database()]
+    yield from findings
+    if not findings:
+        yield Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")
 
 
 def _misrouted_models() -> Findings:
     alias = database()
     # Compare the other models with Message, whose routing the system checks already verify. Reads may go to any
     # replica, because pgbus names its alias in each of its own queries.
-    expected = {alias, router.db_for_write(apps.get_model(APP_LABEL, "Message"))}
-    elsewhere: defaultdict[str, list[str]] = defaultdict(list)
+    accepted_aliases = {alias, router.db_for_write(apps.get_model(APP_LABEL, "Message"))}
+    models_by_wrong_alias: defaultdict[str, list[str]] = defaultdict(list)
     for model in apps.get_app_config(APP_LABEL).get_models():
-        if (writes := router.db_for_write(model)) not in expected:
-            elsewhere[writes].append(model._meta.object_name or "")
-    for writes, models in sorted(elsewhere.items()):
+        write_alias = router.db_for_write(model)
+        if write_alias not in accepted_aliases:
+            models_by_wrong_alias[write_alias].append(model._meta.object_name or "")
+
+    for wrong_alias, models in sorted(models_by_wrong_alias.items()):
         yield Finding(
             Grade.FAIL,
             "routing",
-            f"{first_few(models, MAX_MODELS_LISTED)} are written on {writes!r}, the others on {alias!r}",
+            f"{first_few(models, MAX_MODELS_LISTED)} are written on {wrong_alias!r}, the others on {alias!r}",
             "Set PGBUS['DATABASE'] and put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus "
             "tables must be in one database.",
             models[0],
@@ -92,16 +105,20 @@ def _second_test_database() -> Findings:
 
     PostgreSQL delivers notifications only within one database, so a worker listening there would receive none.
     """
-    alias, listen = database(), get_settings().LISTEN_DATABASE
-    if listen is None or listen == alias or listen not in project.DATABASES:
+    alias = database()
+    listen_alias = get_settings().LISTEN_DATABASE
+    if listen_alias is None or listen_alias == alias or listen_alias not in settings.DATABASES:
         return
-    mirror = project.DATABASES[listen].get("TEST", {}).get("MIRROR")
-    same = connections[alias].creation.test_db_signature() == connections[listen].creation.test_db_signature()
-    if mirror != alias and not same:
+
+    # Django gives two aliases one test database if one mirrors the other, or if their signatures are equal.
+    is_mirror = settings.DATABASES[listen_alias].get("TEST", {}).get("MIRROR") == alias
+    signature = connections[alias].creation.test_db_signature()
+    listen_signature = connections[listen_alias].creation.test_db_signature()
+    if not is_mirror and listen_signature != signature:
         yield Finding(
             Grade.WARN,
             "routing",
-            f"in tests Django creates a second database for alias {listen!r}, which receives no notifications",
-            f"Set DATABASES[{listen!r}]['TEST'] = {{'MIRROR': {alias!r}}}.",
-            listen,
+            f"in tests Django creates a second database for alias {listen_alias!r}, which receives no notifications",
+            f"Set DATABASES[{listen_alias!r}]['TEST'] = {{'MIRROR': {alias!r}}}.",
+            listen_alias,
         )

@@ -1,16 +1,22 @@
-"""The checks of `pgbus_doctor` that autovacuum removes dead rows and that no old transaction blocks it."""
+"""
+The checks of `pgbus_doctor` that autovacuum removes dead rows and that no old transaction blocks it.
+
+A *holder* is something that can block vacuum. Its `kind` is "session", "prepared transaction", "replication slot" or
+"standby". `seconds` is its age, or None if this role may not see that, and `behind` is its age in transactions.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, Final
 
-from django_pgbus.doctor import sql
+from django_pgbus.doctor import vacuum_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
+from django_pgbus.reporting.health import sql as health_sql
+from django_pgbus.reporting.health.database import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
 
-MAX_TRANSACTION_AGE_SECONDS: Final = 300.0  # Warn about transactions and snapshots older than this many seconds.
 # If a database snapshot's age in seconds is unknown, warn when it is more than this many transactions old.
 MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = 1_000_000
-DEAD_ROWS_THRESHOLD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
 # The expected fillfactor of the tables that keep free space on each page for updated row versions.
 # A test compares the values with the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
@@ -18,9 +24,12 @@ FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_s
 
 def tables() -> Findings:
     """Check that autovacuum is on and keeps up with the pgbus tables, and that they have the expected fillfactor."""
-    rows = sql.TABLES.rows()
-    found = [finding for row in rows for finding in _table(row)]
-    if rows and not rows[0].autovacuum:
+    rows = vacuum_sql.TABLES.rows()
+    if not rows:  # The check "tables" reports that they are missing.
+        return
+
+    is_autovacuum_on = rows[0].autovacuum  # Every row repeats the server's setting.
+    if not is_autovacuum_on:
         yield Finding(
             Grade.FAIL,
             "autovacuum",
@@ -28,99 +37,105 @@ def tables() -> Findings:
             "Set autovacuum = on in postgresql.conf.",
             "autovacuum",
         )
-    yield from found
-    if not found and rows and rows[0].autovacuum:
-        yield Finding(Grade.OK, "autovacuum", f"on; {sum(row.dead for row in rows):,} dead rows in {len(rows)} tables")
+
+    findings = [finding for table in rows for finding in _table_findings(table)]
+    yield from findings
+    if is_autovacuum_on and not findings:
+        dead_rows = sum(table.dead for table in rows)
+        yield Finding(Grade.OK, "autovacuum", f"on; {dead_rows:,} dead rows in {len(rows)} tables")
 
 
-def _table(row: Any) -> Findings:
+def _table_findings(table: Any) -> Findings:
     """Report a table that has autovacuum turned off, too many dead rows, or an unexpected fillfactor."""
-    if row.switched_off:
+    if table.switched_off:
         yield Finding(
             Grade.FAIL,
             "autovacuum",
-            f"is off for {row.name}: claims become slower with every job",
-            f"ALTER TABLE {row.name} RESET (autovacuum_enabled, toast.autovacuum_enabled);",
-            row.name,
+            f"is off for {table.name}: claims become slower with every job",
+            f"ALTER TABLE {table.name} RESET (autovacuum_enabled, toast.autovacuum_enabled);",
+            table.name,
         )
-    if row.dead > max(DEAD_ROWS_THRESHOLD, row.live):
-        last = (
-            f"last vacuumed {row.since:,.0f} s ago"
-            if row.since is not None
-            else "not vacuumed since the statistics were reset"
-        )
+    if table.dead > max(DEAD_ROWS_THRESHOLD, table.live):
+        if table.since is None:
+            last_vacuum = "not vacuumed since the statistics were reset"
+        else:
+            last_vacuum = f"last vacuumed {table.since:,.0f} s ago"
         yield Finding(
             Grade.WARN,
             "autovacuum",
-            f"lags behind: {row.name} has {row.dead:,} dead rows and {row.live:,} live rows, {last}",
+            f"lags behind: {table.name} has {table.dead:,} dead rows and {table.live:,} live rows, {last_vacuum}",
             "Check below whether an old transaction blocks vacuum, or raise autovacuum_vacuum_cost_limit and "
             "autovacuum_max_workers.",
-            row.name,
+            table.name,
         )
-    expected = FILLFACTORS.get(row.name)
-    if expected is not None and row.fillfactor != expected:
+    expected = FILLFACTORS.get(table.name)
+    if expected is not None and table.fillfactor != expected:
         yield Finding(
             Grade.WARN,
             "autovacuum",
-            f"{row.name} has fillfactor {row.fillfactor} instead of {expected}: updated rows may not fit on their "
+            f"{table.name} has fillfactor {table.fillfactor} instead of {expected}: updated rows may not fit on their "
             "page, so updates must write to every index",
-            f"ALTER TABLE {row.name} SET (fillfactor = {expected}); then run VACUUM FULL at a quiet time, or wait "
+            f"ALTER TABLE {table.name} SET (fillfactor = {expected}); then run VACUUM FULL at a quiet time, or wait "
             "until the existing rows are replaced.",
-            row.name,
+            table.name,
         )
 
 
 def transactions() -> Findings:
     """Check for long-running transactions and for old snapshots that block vacuum."""
-    rows = sql.TRANSACTIONS.rows()
-    timed = [row for row in rows if row.seconds is not None]
-    oldest = next((row for row in timed if row.kind in {"session", "prepared transaction"}), None)
-    hidden = len(rows) - len(timed)
-    unknown = (
-        f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)" if hidden else ""
-    )
-    if oldest is not None and oldest.seconds > MAX_TRANSACTION_AGE_SECONDS:
-        yield Finding(
-            Grade.WARN,
-            "transactions",
-            f"{_holder(oldest)} has been open for {oldest.seconds:.0f} s: jobs may be waiting for keys that it "
-            "has locked",
-            _remedy(oldest),
-            oldest.name,
-        )
-    else:
-        yield Finding(Grade.OK, "transactions", f"the oldest is {oldest.seconds if oldest else 0:.0f} s old{unknown}")
-    holding = [row for row in rows if row.holds_snapshot and _is_long(row)]
-    if holding:
-        worst = max(holding, key=lambda row: row.behind)
-        yield Finding(
-            Grade.WARN,
-            "snapshots",
-            f"{_holder(worst)} holds back vacuum by {worst.behind:,} transactions",
-            f"Dead rows stay until it ends. {_remedy(worst)}",
-            worst.name,
-        )
-    else:
-        yield Finding(Grade.OK, "snapshots", f"no old snapshot blocks vacuum{unknown}")
+    holders = health_sql.TRANSACTIONS.rows()  # oldest first
+
+    # An "ok" must admit what it could not see.
+    caveat = ""
+    if hidden := sum(holder.seconds is None for holder in holders):
+        caveat = f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)"
+
+    yield _oldest_transaction_finding(holders, caveat)
+    yield _oldest_snapshot_finding(holders, caveat)
 
 
-def _is_long(row: Any) -> bool:
-    """Return whether a snapshot is too old: in seconds if its start is known, otherwise in transactions."""
-    has_no_age = row.seconds is None or row.kind in {"replication slot", "standby"}
-    return bool(row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > MAX_TRANSACTION_AGE_SECONDS)
+def _oldest_transaction_finding(holders: Sequence[Any], caveat: str) -> Finding:
+    oldest = next((holder for holder in holders if _has_known_age(holder)), None)
+    seconds = 0 if oldest is None else oldest.seconds
+    if oldest is None or seconds <= MAX_TRANSACTION_AGE_SECONDS:
+        return Finding(Grade.OK, "transactions", f"the oldest is {seconds:.0f} s old{caveat}")
+
+    text = f"{_describe(oldest)} has been open for {seconds:.0f} s: jobs may be waiting for keys that it has locked"
+    return Finding(Grade.WARN, "transactions", text, _remedy(oldest), oldest.name)
 
 
-def _holder(row: Any) -> str:
-    return f"{row.kind} {row.name} ({row.text})"
+def _oldest_snapshot_finding(holders: Sequence[Any], caveat: str) -> Finding:
+    old_holders = [holder for holder in holders if holder.holds_snapshot and _is_too_old(holder)]
+    if not old_holders:
+        return Finding(Grade.OK, "snapshots", f"no old snapshot blocks vacuum{caveat}")
+
+    worst = max(old_holders, key=lambda holder: holder.behind)
+    text = f"{_describe(worst)} holds back vacuum by {worst.behind:,} transactions"
+    return Finding(Grade.WARN, "snapshots", text, f"Dead rows stay until it ends. {_remedy(worst)}", worst.name)
 
 
-def _remedy(row: Any) -> str:
-    match row.kind:
+def _has_known_age(holder: Any) -> bool:
+    """A replication slot or a standby has no start time, and that of another role's session may be hidden."""
+    return holder.kind in {"session", "prepared transaction"} and holder.seconds is not None
+
+
+def _is_too_old(holder: Any) -> bool:
+    if _has_known_age(holder):
+        return bool(holder.seconds > MAX_TRANSACTION_AGE_SECONDS)
+    return bool(holder.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS)
+
+
+def _describe(holder: Any) -> str:
+    return f"{holder.kind} {holder.name} ({holder.text})"
+
+
+def _remedy(holder: Any) -> str:
+    match holder.kind:
         case "session":
-            return f"End it (SELECT pg_terminate_backend({row.name});), and set idle_in_transaction_session_timeout."
+            return f"End it (SELECT pg_terminate_backend({holder.name});), and set idle_in_transaction_session_timeout."
         case "prepared transaction":
-            return f"COMMIT PREPARED '{row.name}' or ROLLBACK PREPARED '{row.name}'."
+            return f"COMMIT PREPARED '{holder.name}' or ROLLBACK PREPARED '{holder.name}'."
         case "replication slot":
-            return f"If the slot is unused: SELECT pg_drop_replication_slot('{row.name}');"
+            return f"If the slot is unused: SELECT pg_drop_replication_slot('{holder.name}');"
         case _:
             return "End the long query on the standby, or set hot_standby_feedback = off there."

@@ -40,6 +40,3 @@ def check() -> Findings:
         )
     if not unknown and not duplicated:
         yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")
-
-
-CHECKS = [("events", check)]

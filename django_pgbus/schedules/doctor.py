@@ -128,6 +128,3 @@ def _missing_tasks() -> Findings:
 def _summary(error: BaseException) -> str:
     first_line = str(error).strip().partition("\n")[0]
     return f"{type(error).__name__}: {first_line}"
-
-
-CHECKS = [("schedules", check)]

@@ -26,6 +26,3 @@ def check() -> Findings:
 
 def _shown(count: Count) -> str:
     return f"{count.shown:,}{'+' if count.more else ''}"
-
-
-CHECKS = [("workflows", check)]

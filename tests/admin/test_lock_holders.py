@@ -56,7 +56,7 @@ def test_a_hung_key_is_marked_and_the_busiest_stays_first(admin_client):
     assert (busy["key"], busy["stuck"], bool(hung["stuck"])) == ("busy", "", True)
     assert formatting.age(HUNG.total_seconds()) in hung["holders"][0]["state"]
     assert hung["holders"][0]["task"] == one.module_path
-    assert [key.label for key in health.stuck_keys()] == ["hung"]
+    assert [key.label for key in health.locks.stuck_keys()] == ["hung"]
 
     seconds = pytest.approx(HUNG.total_seconds(), abs=600)
     busy, hung = document("locks")["concurrency"]
@@ -150,7 +150,7 @@ def test_the_sections_keep_their_order(admin_client, waits_for):
 
 
 def test_more_keys_are_marked_than_status_names(admin_client):
-    for number in range(health.MAX_STUCK_KEYS + 1):
+    for number in range(health.locks.MAX_STUCK_KEYS + 1):
         hang(one, f"hung-{number}")
     assert all(row["stuck"] for row in limited(admin_client).values())
 

@@ -284,8 +284,10 @@ def test_the_list_of_pages_is_shown_below_the_overview(admin_client: Client) -> 
 
 
 def test_on_call_see_that_all_is_well(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "tables", list)  # other tests leave dead rows
-    monkeypatch.setattr(health, "long_transactions", lambda seconds: [])  # and other processes have transactions
+    monkeypatch.setattr(health.database, "tables", list)  # other tests leave dead rows
+    monkeypatch.setattr(
+        health.database, "long_transactions", lambda seconds: []
+    )  # and other processes have transactions
     StreamLog.objects.all().delete()
     worker = WorkerFactory(queues="*, @*: 5")
     ElectionFactory(worker=worker.id)
@@ -341,8 +343,8 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
     session = OpenTransaction(
         prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True
     )
-    monkeypatch.setattr(health, "tables", lambda: [messages, levels])
-    monkeypatch.setattr(health, "long_transactions", lambda seconds: [session])
+    monkeypatch.setattr(health.database, "tables", lambda: [messages, levels])
+    monkeypatch.setattr(health.database, "long_transactions", lambda seconds: [session])
     group = EntryException.objects.get(status="dead").group
     expected = {
         "polling_workers": (listed("worker"), ["1 worker"]),
@@ -379,9 +381,9 @@ def test_an_open_transaction_is_reported_with_its_owner() -> None:
         other.sql("SET application_name = 'shop-web'")
         other.open()
         other.sql("SELECT 1")
-        (found,) = [one for one in health.long_transactions(0.0) if "shop-web" in one.about]
+        (found,) = [one for one in health.database.long_transactions(0.0) if "shop-web" in one.about]
         assert (found.prepared, found.name) == (False, str(other.pid))
-        assert health.long_transactions() == []
+        assert health.database.long_transactions() == []
         other.roll_back()
 
 
@@ -533,14 +535,14 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
         prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True
     )
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
-    monkeypatch.setattr(health, "long_transactions", lambda seconds: [held])
-    monkeypatch.setattr(health, "tables", lambda: [bloated])
-    monkeypatch.setattr(health, "unknown_tasks", lambda: [mark_safe(EVIL)])
+    monkeypatch.setattr(health.database, "long_transactions", lambda seconds: [held])
+    monkeypatch.setattr(health.database, "tables", lambda: [bloated])
+    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: [mark_safe(EVIL)])
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())
 
 
 def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "unknown_tasks", lambda: ["shop.\udcff"])
+    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: ["shop.\udcff"])
     assert "<strong>shop.\\udcff</strong>" in shown(admin_client).content.decode()
 
 

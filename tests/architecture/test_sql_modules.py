@@ -34,8 +34,10 @@ EXCEPTIONS = {
     "queues/fragments.py",
     # They show SQL to an operator, or recognise that of a job, and do not run it.
     "admin/overview.py",
+    "doctor/indexes.py",
     "doctor/permissions.py",
     "doctor/schema.py",
+    "doctor/sequences.py",
     "doctor/vacuum.py",
     "postgres/session_state.py",
 }

@@ -17,13 +17,14 @@ from django.urls import reverse
 from django.utils import timezone
 
 from django_pgbus import Stream
-from django_pgbus.brokers import checks, doctor
+from django_pgbus.brokers import checks
 from django_pgbus.brokers.config import BrokerSubscription, get_config
 from django_pgbus.brokers.inbox import state
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.brokers.relays import relay
 from django_pgbus.brokers.transports import BrokerStatus, Outgoing, get_transport
 from django_pgbus.checks import check_project
+from django_pgbus.doctor import brokers as doctor
 from django_pgbus.observability import metrics
 from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.plugins.findings import Grade

@@ -6,12 +6,13 @@ import shutil
 
 import pytest
 
-from django_pgbus.brokers import doctor, stats
+from django_pgbus.brokers import stats
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox.loop import Fetcher
 from django_pgbus.brokers.inbox.state import KnownInbox
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.brokers.transports import Outgoing, close_transports, get_transport
+from django_pgbus.doctor import brokers as doctor
 from django_pgbus.plugins.findings import Grade
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job

@@ -38,9 +38,10 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare, shard_of
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.compat import InvalidTask
+from django_pgbus.doctor import streams as doctor
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.reporting.masking import Code, Contents
-from django_pgbus.streams import doctor, groups, logs, retry_entries
+from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing

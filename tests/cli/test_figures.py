@@ -9,7 +9,7 @@ from django.urls import reverse
 from django.utils import timezone, translation
 
 from django_pgbus import Limit, Unique, enqueue_many, task
-from django_pgbus.doctor import workload
+from django_pgbus.doctor import queues as doctor_queues
 from django_pgbus.models import Message, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting, notes
@@ -155,7 +155,7 @@ def test_a_queue_without_a_success_is_failing(admin_client, success, failure, ex
     (queue,) = document("status")["queues"]
     assert (queue["failing"], queue["state"]) == (expected, "parked")
     assert ("failing" in pgbus("status").out) is expected
-    assert [finding.grade for finding in workload.queues()] == ["warn" if expected else "ok"]
+    assert [finding.grade for finding in doctor_queues.check()] == ["warn" if expected else "ok"]
     shown = overview(admin_client)
     listed = admin_client.get(reverse("admin:pgbus_queuestate_changelist")).context["rows"]
     assert [row["status"] == "failing" for row in (*shown["queues"]["rows"], *listed)] == [expected] * 2
@@ -166,14 +166,14 @@ def test_a_paused_queue_is_not_failing():
     QueueStateFactory(queue="default", paused_at=rows.now())
     a_row("1 second", failed=1)
     assert [queue["failing"] for queue in document("status")["queues"]] == [False]
-    assert [finding.grade for finding in workload.queues()] == ["ok"]
+    assert [finding.grade for finding in doctor_queues.check()] == ["ok"]
 
 
 def test_a_worker_with_queues_in_an_unknown_syntax_serves_every_queue():
     WorkerFactory(queues="default: many")
     MessageFactory()
     assert [queue["state"] for queue in document("status")["queues"]] == ["working"]
-    assert [finding.grade for finding in workload.queues()] == ["ok"]
+    assert [finding.grade for finding in doctor_queues.check()] == ["ok"]
 
 
 def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
@@ -184,7 +184,7 @@ def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
 @pytest.mark.parametrize(("jobs", "expected"), [(10_000, "has 10,000 job"), (10_001, "has 10,000+ job")])
 def test_the_doctor_cuts_a_backlog_off_at_the_same_threshold(jobs, expected):
     enqueue_many(do_nothing, [((), {})] * jobs)
-    (finding,) = workload.queues()
+    (finding,) = doctor_queues.check()
     assert expected in finding.text
 
 

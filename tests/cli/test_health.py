@@ -58,7 +58,7 @@ def charge():
 @pytest.fixture
 def well(monkeypatch):
     """Register a healthy worker that serves every queue and is the dispatcher."""
-    monkeypatch.setattr(health, "tables", list)  # Earlier tests leave dead rows.
+    monkeypatch.setattr(health.database, "tables", list)  # Earlier tests leave dead rows.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
     worker = WorkerFactory()
@@ -158,9 +158,9 @@ def test_a_stuck_lock_links_to_its_key_without_showing_the_secret(admin_client):
 )
 def test_a_lock_that_works_as_intended_is_not_stuck(relief):
     park_behind_a_slot()
-    assert health.stuck_keys()
+    assert health.locks.stuck_keys()
     relief()
-    assert health.stuck_keys() == []
+    assert health.locks.stuck_keys() == []
 
 
 def test_a_uniqueness_key_can_be_stuck():
@@ -169,9 +169,9 @@ def test_a_uniqueness_key_can_be_stuck():
         message_id=RunningMessageFactory().pk, key="order-17", strategy="while_executing", created_at=long_ago
     )
     BlockedExecutionFactory(key="order-17", waits_for="key", parked_at=long_ago)
-    assert [(key.label, key.unique) for key in health.stuck_keys()] == [("order-17", True)]
+    assert [(key.label, key.unique) for key in health.locks.stuck_keys()] == [("order-17", True)]
     UniquenessKey.objects.update(created_at=rows.now())
-    assert health.stuck_keys() == []
+    assert health.locks.stuck_keys() == []
 
 
 @pytest.mark.usefixtures("clock")

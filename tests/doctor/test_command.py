@@ -17,8 +17,8 @@ from django.utils import timezone
 
 import django_pgbus
 from django_pgbus.doctor import checklist as doctor
+from django_pgbus.doctor import connection_limits, queues, server_settings, tasks
 from django_pgbus.doctor import project as doctor_project
-from django_pgbus.doctor import server, workload
 from django_pgbus.plugins.findings import Finding, Grade, as_document
 from django_pgbus.worker.connection_budget import EXTRA_CONNECTIONS_PER_WORKER
 from django_pgbus.worker.models import Worker
@@ -46,7 +46,7 @@ SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}
 
 
 def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
-    monkeypatch.setattr(server, "RULES", ())  # of a server that need not be durable
+    monkeypatch.setattr(server_settings, "RULES", ())  # of a server that need not be durable
     NoopMessageFactory()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
@@ -109,7 +109,7 @@ def test_the_overall_grade_is_the_worst_grade():
 
 
 def test_a_warning_does_not_change_the_exit_code(healthy, monkeypatch):
-    monkeypatch.setattr(server, "RULES", ())
+    monkeypatch.setattr(server_settings, "RULES", ())
     QueueStateFactory(queue="default", paused_at=timezone.now())
     NoopMessageFactory()
     out = StringIO()
@@ -257,7 +257,7 @@ def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
     ],
 )
 def test_similar_queue_names_are_detected(one, other, alike):
-    assert workload.looks_like(one, other) is alike
+    assert queues.looks_like(one, other) is alike
 
 
 def test_a_paused_queue_and_a_worker_without_notifications_are_named(healthy):
@@ -301,7 +301,7 @@ def test_workers_that_need_more_connections_than_allowed_are_reported(healthy):
 
 
 def test_nearly_exhausted_connections_are_reported(healthy, monkeypatch):
-    monkeypatch.setattr(server, "NEARLY_FULL", 0.0)
+    monkeypatch.setattr(connection_limits, "NEARLY_FULL", 0.0)
     assert "are in use" in complaint("connections", "max_connections").text
 
 
@@ -331,7 +331,7 @@ def test_code_that_exits_on_import_does_not_end_a_check(healthy):
 
 
 def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(workload, "MAX_FINDINGS", 2)
+    monkeypatch.setattr(tasks, "MAX_FINDINGS", 2)
     for number in range(5):
         NoopMessageFactory(task=f"tests.jobs.gone{number}")
 
@@ -363,7 +363,7 @@ def test_dead_letters_of_any_age_are_a_warning(healthy):
 
 
 def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monkeypatch):
-    monkeypatch.setattr(server, "RULES", ())  # The test server is not durable.
+    monkeypatch.setattr(server_settings, "RULES", ())  # The test server is not durable.
     IdleWorkerFactory(name="gone", beat_at=timezone.now() - timedelta(minutes=2))
     DeadLetterFactory()
     out = StringIO()

@@ -6,7 +6,7 @@ import pytest
 from django.conf import settings as django_settings
 
 from django_pgbus import checks, consume
-from django_pgbus.doctor import server, sql
+from django_pgbus.doctor import connection_limits, server_sql
 from django_pgbus.models import Worker
 from django_pgbus.plugins.findings import Grade
 from tests.schedules.rows import no_schedules_in_code
@@ -37,23 +37,23 @@ def names(count):
 def test_the_doctor_counts_groups_that_have_a_thread(streams, needed):
     for number in range(4):
         IdleWorkerFactory(name=f"w{number}", capacity=10, streams=streams)
-    assert f"up to {needed}" in next(server.connection_limits()).text
+    assert f"up to {needed}" in next(connection_limits.check()).text
 
 
 def test_the_division_that_the_doctor_advises_just_fits():
     for name in "ab":
-        IdleWorkerFactory(name=name, streams=names(sql.CONNECTION_LIMITS.row().server_limit // 2))
-    remedy = next(server.connection_limits()).remedy
+        IdleWorkerFactory(name=name, streams=names(server_sql.CONNECTION_LIMITS.row().server_limit // 2))
+    remedy = next(connection_limits.check()).remedy
     assert "--streams" in remedy
     most = int(re.findall(r"\d+", remedy)[0])
     for count, grade in [(most, Grade.OK), (most + 1, Grade.WARN)]:
         Worker.objects.update(streams=names(count))
-        assert next(server.connection_limits()).grade is grade
+        assert next(connection_limits.check()).grade is grade
 
 
 def test_no_division_is_advised_if_none_would_fit():
-    IdleWorkerFactory(streams=names(sql.CONNECTION_LIMITS.row().server_limit))
-    found = next(server.connection_limits())
+    IdleWorkerFactory(streams=names(server_sql.CONNECTION_LIMITS.row().server_limit))
+    found = next(connection_limits.check())
     assert found.grade is Grade.WARN
     assert "--streams" not in found.remedy
 

@@ -4,7 +4,7 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import recurring
-from django_pgbus.doctor import project, server
+from django_pgbus.doctor import connection_limits, project
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.schedules import doctor, registry
 from django_pgbus.worker.connection_budget import EXTRA_CONNECTIONS_PER_WORKER
@@ -67,9 +67,9 @@ def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeyp
 def test_the_connection_budget_includes_the_scheduler():
     IdleWorkerFactory(capacity=100_000)
     needed = 100_000 + EXTRA_CONNECTIONS_PER_WORKER
-    assert str(needed) in next(server.connection_limits()).text
+    assert str(needed) in next(connection_limits.check()).text
     ScheduleFactory(name="any")
-    assert str(needed + 1) in next(server.connection_limits()).text
+    assert str(needed + 1) in next(connection_limits.check()).text
 
 
 @pytest.mark.ci

@@ -11,7 +11,7 @@ from django.apps import apps
 from django.db import DatabaseError, migrations
 
 import django_pgbus.migrations
-from django_pgbus.doctor import schema, vacuum
+from django_pgbus.doctor import indexes, schema, sequences, vacuum
 from django_pgbus.models import Subscription
 from django_pgbus.plugins.findings import Grade
 from tests.doctor.support import complaint, complaints
@@ -200,10 +200,10 @@ def test_the_doctor_knows_every_object_from_raw_sql_migrations():
         name for names in schema.CHECKS.values() for name in names
     }
     assert set(re.findall(r"CREATE OR REPLACE FUNCTION (?:%(?:1\$)?I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
-    assert set(re.findall(r"CREATE SEQUENCE (?:IF NOT EXISTS )?(\w+)", text)) == {schema.IDS, schema.POSITIONS}
+    assert set(re.findall(r"CREATE SEQUENCE (?:IF NOT EXISTS )?(\w+)", text)) == {sequences.IDS, sequences.POSITIONS}
     assert list(dict.fromkeys(re.findall(r"CREATE (?:OR REPLACE )?TRIGGER (\w+)\n", text))) == list(schema.TRIGGERS)
     ours = apps.get_app_config("pgbus").get_models()
-    expected = {index.name for model in ours for index in schema._expected_indexes(model)}
+    expected = {index.name for model in ours for index in indexes.expected_indexes(model, schema.sql_writing_editor())}
     assert set(re.findall(r"CREATE (?:UNIQUE )?INDEX (?:CONCURRENTLY )?(\w+)", text)) <= expected
     room = re.findall(r"ALTER TABLE (\w+) SET \(\s*fillfactor = (\d+)", text)
     assert {table: int(factor) for table, factor in room} == vacuum.FILLFACTORS

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 from django.test import Client
 
-from django_pgbus.doctor import workload
+from django_pgbus.doctor import workers as doctor_workers
 from django_pgbus.models import Subscription, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
@@ -49,7 +49,7 @@ def test_a_replaced_worker_is_a_note_everywhere(admin_client: Client) -> None:
     assert (status["health"], status["unresponsive_workers"]) == ("OK", 1)
     assert ["killed" in note for note in status["notes"]] == [True]
 
-    (finding,) = workload.heartbeats()
+    (finding,) = doctor_workers.heartbeats()
     assert (finding.grade, "killed" in finding.text) == (Grade.OK, True)
 
     overview = admin_client.get("/admin/pgbus/").context
@@ -77,7 +77,7 @@ def test_a_worker_stays_a_problem_while_it_holds_work(work: str) -> None:
     else:
         EntryExceptionFactory(group=group, status="running", token=worker.id, until=worker.beat_at)
     assert "unresponsive_workers" in codes()
-    assert [finding.grade for finding in workload.heartbeats()] == [Grade.WARN]
+    assert [finding.grade for finding in doctor_workers.heartbeats()] == [Grade.WARN]
 
 
 def test_work_that_only_a_gone_worker_served_stays_a_problem() -> None:

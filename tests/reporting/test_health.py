@@ -219,7 +219,7 @@ def test_stream_problems_are_reported(well: Worker) -> None:
 
 def test_an_old_transaction_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     held = health.OpenTransaction(prepared=False, name="4711", about="shop-web", seconds=301.0, holds_snapshot=True)
-    monkeypatch.setattr(health, "long_transactions", lambda seconds: [held])
+    monkeypatch.setattr(health.database, "long_transactions", lambda seconds: [held])
     degraded("long_transaction", "5 min 1 s")
 
 

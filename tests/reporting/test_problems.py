@@ -35,7 +35,7 @@ pytestmark = [pytest.mark.django_db]
 @pytest.fixture(autouse=True)
 def well(db: None, monkeypatch: pytest.MonkeyPatch) -> Worker:
     """A healthy worker that serves every queue."""
-    monkeypatch.setattr(health, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
+    monkeypatch.setattr(health.database, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
     worker = WorkerFactory(queues="*, @*: 5", running=0)
@@ -169,7 +169,9 @@ def test_health_report_and_overview_agree_on_a_long_transaction(
 def test_dead_rows_are_a_problem_unless_a_recent_vacuum_or_a_burst_explains_them():
     def warns(vacuumed, rate):
         table = SimpleNamespace(name="pgbus_messages", live=1, dead=20_000, vacuumed=vacuumed)
-        return [one.code for one in health.find_problems({"tables": [table], "rates": {"a": rate}})] == ["dead_rows"]
+        return [one.code for one in health.find_problems(health.Readings(tables=[table], rates={"a": rate}))] == [
+            "dead_rows"
+        ]
 
     assert warns(None, 0.0)
     assert warns(3600.0, 1.0)

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import pytest
 from django.db import IntegrityError, transaction
 
-from django_pgbus.streams import apps, doctor, layout, partitions, sweeps
+from django_pgbus.doctor import streams as doctor
+from django_pgbus.streams import apps, layout, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.producing import append, log_of
 from tests.support.following import a_stream, empty_registries

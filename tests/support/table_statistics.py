@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from django_pgbus.doctor.vacuum import DEAD_ROWS_THRESHOLD
-from django_pgbus.reporting.health import HOT_TABLES
+from django_pgbus.reporting.health.database import DEAD_ROWS_THRESHOLD, HOT_TABLES
 from tests.support.sessions import execute
 
 TABLES_WITH_DEAD_ROWS = """

@@ -10,7 +10,7 @@ import pytest
 from django.db import ProgrammingError, transaction
 
 from django_pgbus import recurring, schedule
-from django_pgbus.doctor import permissions, sql, vacuum
+from django_pgbus.doctor import permissions, server_sql, vacuum
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
@@ -193,7 +193,7 @@ def test_the_doctor_names_privileges_revoked_from_public(revoked, where):
 
 def test_the_doctor_counts_the_connections_of_other_roles():
     with sessions(2), as_role():
-        assert sql.CONNECTION_LIMITS.row().database_used >= 3
+        assert server_sql.CONNECTION_LIMITS.row().database_used >= 3
 
 
 def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):

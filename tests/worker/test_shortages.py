@@ -19,7 +19,8 @@ from django_pgbus.execution import shortages
 from django_pgbus.execution.shortages import Shortage
 from django_pgbus.jobs import end, operations
 from django_pgbus.models import DeadLetter, Delayed, Message
-from django_pgbus.reporting.health import SHORTAGES, health_report
+from django_pgbus.reporting.health import health_report
+from django_pgbus.reporting.health.workers import SHORTAGES
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle

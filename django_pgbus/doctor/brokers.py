@@ -2,7 +2,7 @@
 The check of `pgbus_doctor` for brokers, and for the relays and inboxes that use them.
 
 This is the only diagnostic that contacts a broker. It asks only about streams and subscriptions that exist, because
-`Transport.status()` creates missing ones.
+`Transport.status()` creates missing ones. A *subscription* is an inbox's position in the broker's stream.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, get_config
@@ -41,9 +41,9 @@ def check() -> Findings:
         yield Finding(Grade.OK, SUBJECT, "none configured")
         return
     for broker in get_config().brokers.values():
-        yield from _broker(broker)
-    yield from _inboxes()
-    yield from _relayed_streams()
+        yield from _broker_findings(broker)
+    yield from _inbox_findings()
+    yield from _relayed_stream_findings()
 
 
 def _warn(text: str, remedy: str, where: str) -> Finding:
@@ -57,7 +57,7 @@ def _fail(text: str, remedy: str, where: str) -> Finding:
 # --- what the broker reports ----------------------------------------------------------------------------
 
 
-def _broker(broker: BrokerConfig) -> Findings:
+def _broker_findings(broker: BrokerConfig) -> Findings:
     alias = broker.alias
     try:
         with _transport(broker) as transport:
@@ -68,7 +68,7 @@ def _broker(broker: BrokerConfig) -> Findings:
             "Check SERVERS, the credentials, and that a majority of the servers is running. Relays wait until then.",
             alias,
         )
-    except NotImplementedError:
+    except NotImplementedError:  # A project's own transport need not list its subscriptions.
         yield _warn(f"broker {alias!r} was not checked", "Implement subscriptions() in its transport.", alias)
     except Exception as error:  # The message of an unexpected error could contain a credential.
         yield _fail(f"broker {alias!r} could not be checked ({type(error).__name__})", "Check its TRANSPORT.", alias)
@@ -77,12 +77,13 @@ def _broker(broker: BrokerConfig) -> Findings:
 @contextmanager
 def _transport(broker: BrokerConfig) -> Iterator[Transport]:
     """Yield a transport that waits at most `MAX_TIMEOUT_SECONDS` for each answer."""
-    shared = get_transport(broker.alias)
+    shared_transport = get_transport(broker.alias)
     if broker.timeout <= MAX_TIMEOUT_SECONDS:
-        yield shared
+        yield shared_transport
     else:
-        with closing(type(shared)(replace(broker, timeout=MAX_TIMEOUT_SECONDS))) as impatient:
-            yield impatient
+        transport_class = type(shared_transport)
+        with closing(transport_class(replace(broker, timeout=MAX_TIMEOUT_SECONDS))) as own_transport:
+            yield own_transport
 
 
 def _without_secrets(text: str, broker: BrokerConfig) -> str:
@@ -101,66 +102,86 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
             broker.alias,
         )
         return
+
     status = transport.status()
-    found = [*_replicas(broker, status), *_retention(broker, status), *_id_retention(broker, status)]
-    ours = {
-        inbox.config.subscription.name: inbox.read_sequence
-        for inbox in stats.inboxes()
-        if inbox.config.broker == broker.alias
-    }
-    targets = _targets(broker)
-    for name, subjects in targets.items():
-        if not all(
-            any(broker_subscription.takes(subject) for broker_subscription in subscriptions) for subject in subjects
-        ):
-            found.append(
-                _warn(
-                    f"no inbox on broker {broker.alias!r} reads the messages for {name!r}",
-                    "Check the name against the receiving project's ORIGIN, and start a worker with an inbox there. "
-                    "The broker deletes unread messages at its retention limits.",
-                    name,
-                )
-            )
-    sent = [subject for subjects in targets.values() for subject in subjects]
-    relevant = [
-        broker_subscription
-        for broker_subscription in subscriptions
-        if broker_subscription.name in ours or any(map(broker_subscription.takes, sent))
+    findings = [
+        *_too_few_replicas(broker, status),
+        *_lossy_options(broker, status),
+        *_size_limit_findings(broker, status),
+        *_short_id_retention(broker, status),
+        *_subscription_findings(broker, transport, subscriptions),
     ]
-    for subscription in relevant[:MAX_SUBSCRIPTIONS]:
-        found += _backlog(subscription, transport.status(subscription).since(ours.get(subscription.name, 0)))
-    yield from found
-    if not found:
+    yield from findings
+    if not findings:
         kept = "forever" if status.max_age is None else f"for {age(status.max_age)}"
         text = f"broker {broker.alias!r} has {status.replicas} replicas and {status.messages:,} message(s), kept {kept}"
         yield Finding(Grade.OK, SUBJECT, text, where=broker.alias)
 
 
-def _targets(broker: BrokerConfig) -> dict[str, list[str]]:
-    """Return the subjects that this project sends to, by database or subject. Computed subjects are unknown."""
-    targets: dict[str, list[str]] = {}
+def _subscription_findings(
+    broker: BrokerConfig, transport: Transport, subscriptions: Sequence[BrokerSubscription]
+) -> Findings:
+    """Report messages of this project that no inbox reads, and the backlogs of the inboxes that concern this project."""
+    # How far each of this project's own inboxes has read, by the name of its subscription.
+    read_sequences = {
+        inbox.config.subscription.name: inbox.read_sequence
+        for inbox in stats.inboxes()
+        if inbox.config.broker == broker.alias
+    }
+    subjects_by_target = _subjects_by_target(broker)
+    for target, subjects in subjects_by_target.items():
+        if not all(_is_subscribed(subject, subscriptions) for subject in subjects):
+            yield _warn(
+                f"no inbox on broker {broker.alias!r} reads the messages for {target!r}",
+                "Check the name against the receiving project's ORIGIN, and start a worker with an inbox there. "
+                "The broker deletes unread messages at its retention limits.",
+                target,
+            )
+
+    # Other projects may share the broker. Look only at our own inboxes, and at those that read what we send.
+    sent_subjects = [subject for subjects in subjects_by_target.values() for subject in subjects]
+    relevant_subscriptions = [
+        subscription
+        for subscription in subscriptions
+        if subscription.name in read_sequences or any(subscription.takes(subject) for subject in sent_subjects)
+    ]
+    for subscription in relevant_subscriptions[:MAX_SUBSCRIPTIONS]:
+        # `since()` does not count a deleted message as missed if the inbox had already read past it.
+        status = transport.status(subscription).since(read_sequences.get(subscription.name, 0))
+        yield from _backlog_findings(subscription, status)
+
+
+def _is_subscribed(subject: str, subscriptions: Sequence[BrokerSubscription]) -> bool:
+    return any(subscription.takes(subject) for subscription in subscriptions)
+
+
+def _subjects_by_target(broker: BrokerConfig) -> dict[str, list[str]]:
+    """Return the subjects that this project sends to, by the receiving database, or by subject if none is named."""
+    subjects: dict[str, list[str]] = {}
     for remote in get_config().remotes.values():
         if remote.broker == broker.alias:
             for shard, database in enumerate(remote.owners):
-                targets.setdefault(database, []).append(f"{broker.prefix}.{database}.jobs.{shard}")
+                subjects.setdefault(database, []).append(f"{broker.prefix}.{database}.jobs.{shard}")
     for relay in stats.declared_relays():
+        # A relay that computes the subject of each entry has no default one, and cannot be checked.
         if relay.broker == broker.alias and (subject := relay.default_subject()):
-            targets.setdefault(relay.to or subject, []).append(subject)
-    return targets
+            subjects.setdefault(relay.to or subject, []).append(subject)
+    return subjects
 
 
-def _replicas(broker: BrokerConfig, status: BrokerStatus) -> Findings:
-    if status.replicas < max(MIN_REPLICAS, broker.replicas):
+def _too_few_replicas(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    expected_replicas = max(MIN_REPLICAS, broker.replicas)
+    if status.replicas < expected_replicas:
         yield _warn(
             f"the stream of broker {broker.alias!r} has {status.replicas} replica(s); "
-            f"expected at least {max(MIN_REPLICAS, broker.replicas)}",
+            f"expected at least {expected_replicas}",
             f"With fewer than {MIN_REPLICAS}, one failed server stops the stream or loses messages. Raise the number with "
             "`nats stream edit --replicas`: REPLICAS applies only when the stream is created.",
             broker.alias,
         )
 
 
-def _retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+def _lossy_options(broker: BrokerConfig, status: BrokerStatus) -> Findings:
     """Report stream options that delete messages whether or not an inbox has read them."""
     alias = broker.alias
     if status.needs_subscription:
@@ -188,27 +209,44 @@ def _retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
             "Remove the limit with `nats stream edit --max-msgs-per-subject=-1`.",
             alias,
         )
-    for unit, used, limit in _size_limits(status):
+
+
+class SizeLimit(NamedTuple):
+    """A limit on the size of the broker's stream. `most` is None if the stream has no such limit."""
+
+    unit: str
+    used: int
+    most: int | None
+
+
+def _size_limit_findings(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    """Report a size limit at which the stream deletes old messages, or one at which it will soon refuse new ones."""
+    alias = broker.alias
+    limits = [
+        SizeLimit("messages", used=status.messages, most=status.max_messages),
+        SizeLimit("bytes", used=status.bytes, most=status.max_bytes),
+    ]
+    for limit in limits:
+        if limit.most is None:
+            continue
         if status.discards_old:
             yield _warn(
-                f"broker {alias!r} deletes its oldest messages, read or not, above {limit:,} {unit} (now {used:,})",
+                f"broker {alias!r} deletes its oldest messages, read or not, above {limit.most:,} {limit.unit} "
+                f"(now {limit.used:,})",
                 "Remove the limit, or run `nats stream edit --discard new`, so that relays wait while the stream is full.",
                 alias,
             )
-        elif used >= NEARLY_FULL * limit:
+        elif limit.used >= NEARLY_FULL * limit.most:
             yield _warn(
-                f"broker {alias!r} holds {used:,} of at most {limit:,} {unit}; relays wait while it is full",
+                f"broker {alias!r} holds {limit.used:,} of at most {limit.most:,} {limit.unit}; relays wait while it is "
+                "full",
                 "Raise the limit or lower the maximum age with `nats stream edit`.",
                 alias,
             )
 
 
-def _size_limits(status: BrokerStatus) -> Sequence[tuple[str, int, int]]:
-    limits = (("messages", status.messages, status.max_messages), ("bytes", status.bytes, status.max_bytes))
-    return [(unit, used, limit) for unit, used, limit in limits if limit is not None]
-
-
-def _id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+def _short_id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    """Warn if the inboxes forget the id of a message while the broker could still deliver it again."""
     config = get_config()
     has_inbox = any(inbox.broker == broker.alias for inbox in config.inboxes.values())
     if has_inbox and (status.max_age is None or config.inbox_retention < status.max_age):
@@ -220,8 +258,10 @@ def _id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
         )
 
 
-def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings:
-    name, waiting = subscription.name, (status.pending or 0) + (status.unacknowledged or 0)
+def _backlog_findings(subscription: BrokerSubscription, status: BrokerStatus) -> Findings:
+    """Report an inbox that will skip messages, may have missed some, or may soon miss some."""
+    name = subscription.name
+    unread_messages = (status.pending or 0) + (status.unacknowledged or 0)
     if status.is_ahead:
         yield _fail(
             f"inbox {name!r} is ahead of the broker's stream, which has lost messages, and would skip new ones",
@@ -234,27 +274,32 @@ def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings
             REWIND,
             name,
         )
-    elif waiting and _oldest_is_unread(status) and _is_nearly_expired(status):
+    elif unread_messages and _oldest_is_unread(status) and _is_nearly_expired(status):
         yield _warn(
-            f"inbox {name!r} has {waiting:,} unread message(s), and the oldest may expire soon", RAISE_LIMITS, name
+            f"inbox {name!r} has {unread_messages:,} unread message(s), and the oldest may expire soon",
+            RAISE_LIMITS,
+            name,
         )
 
 
 def _oldest_is_unread(status: BrokerStatus) -> bool:
     """Return whether the subscription may still need one of the oldest fifth of the stored messages."""
-    return (status.acknowledged_floor or 0) < status.first_sequence + (1 - NEARLY_FULL) * status.messages
+    end_of_oldest_fifth = status.first_sequence + (1 - NEARLY_FULL) * status.messages
+    # The subscription needs no message up to the sequence number `acknowledged_floor`.
+    return (status.acknowledged_floor or 0) < end_of_oldest_fifth
 
 
 def _is_nearly_expired(status: BrokerStatus) -> bool:
     if status.max_age is None or status.first_stored_at is None:
         return False
-    return (datetime.now(UTC) - status.first_stored_at).total_seconds() >= NEARLY_FULL * status.max_age
+    age_of_oldest = datetime.now(UTC) - status.first_stored_at
+    return age_of_oldest.total_seconds() >= NEARLY_FULL * status.max_age
 
 
 # --- what the database reports --------------------------------------------------------------------------
 
 
-def _inboxes() -> Findings:
+def _inbox_findings() -> Findings:
     for inbox in stats.inboxes():
         if inbox.lost:
             yield _warn(
@@ -286,18 +331,19 @@ def _inboxes() -> Findings:
             yield Finding(Grade.OK, SUBJECT, f"a worker reads inbox {inbox.name!r}", where=inbox.name)
 
 
-def _relayed_streams() -> Findings:
-    """Compare with this project's INBOX_RETENTION, since the receivers' setting cannot be read from here."""
-    ids_kept = get_config().inbox_retention
-    for name, stream in {relay_stats.relay.stream: relay_stats.stream for relay_stats in stats.relays()}.items():
-        if stream is not None and (stream.retention is None or stream.retention.total_seconds() > ids_kept):
+def _relayed_stream_findings() -> Findings:
+    """Warn if a relayed stream keeps entries for longer than the receivers remember their ids."""
+    # Use this project's INBOX_RETENTION, since the receivers' setting cannot be read from here.
+    id_retention = get_config().inbox_retention
+    streams_by_name = {relay_stats.relay.stream: relay_stats.stream for relay_stats in stats.relays()}
+    for name, stream in streams_by_name.items():
+        if stream is None:  # It does not exist in the database.
+            continue
+        if stream.retention is None or stream.retention.total_seconds() > id_retention:
             kept = "forever" if stream.retention is None else f"for {age(stream.retention.total_seconds())}"
             yield _warn(
-                f"the relayed stream {name!r} keeps entries {kept}, but INBOX_RETENTION is {age(ids_kept)}",
+                f"the relayed stream {name!r} keeps entries {kept}, but INBOX_RETENTION is {age(id_retention)}",
                 "A relay that is rewound further than the receivers' INBOX_RETENTION repeats effects there. Shorten the "
                 "stream's retention, or raise INBOX_RETENTION in every database.",
                 name,
             )
-
-
-CHECKS = [("brokers", check)]

@@ -131,7 +131,7 @@ def _missing_partitions() -> Iterator[Finding]:
 
 
 def _outdated_tables() -> Iterator[Finding]:
-    """Report streams whose tables `migrate` has not converted to the layout that can be restored (see `layout.py`)."""
+    """Report streams whose tables `migrate` has not converted to the layout that can be restored (`streams/layout.py`)."""
     for row in logs_sql.OUTDATED.rows():
         # The conversion replaces the primary key with a unique index, which it cannot do while something depends on it.
         first_step = "Drop the foreign keys and views that depend on its primary key. " if row.is_referenced else ""
@@ -469,7 +469,3 @@ def _halt_reason(name: str, group_id: int) -> str | None:
     if not rows:
         raise CannotRepair(f"{name} has no cursor. A worker creates it at startup.")
     return groups.halt_reason(name, rows[0])
-
-
-# `pgbus_doctor` runs the checks in this list, each under its name.
-CHECKS = [("streams", check)]

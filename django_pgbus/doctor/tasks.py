@@ -1,0 +1,49 @@
+"""The check of `pgbus_doctor` that the code of the waiting jobs can be imported."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from django_pgbus.execution.runnable import kind_of, load_path
+from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
+from django_pgbus.reporting.health import sql as health_sql
+
+# How many of each job table's oldest rows are checked for tasks that cannot be imported.
+TASK_SAMPLE_ROWS: Final = 10_000
+MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
+
+
+def check() -> Findings:
+    """Check that this process can import the task or handler of each waiting job."""
+    jobs_by_path: Counter[str] = Counter()
+    errors_by_path: dict[str, BaseException] = {}
+    for row in health_sql.TASKS.rows(rows=TASK_SAMPLE_ROWS):
+        jobs_by_path[row.task] += row.jobs  # A path has a row for each kind of job, such as tasks and events.
+        try:
+            load_path(row.task, kind_of(row.topic))
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which can raise anything.
+            errors_by_path[row.task] = error
+
+    broken_paths = list(errors_by_path)
+    for path in broken_paths[:MAX_FINDINGS]:
+        yield _import_failure(path, jobs_by_path[path], errors_by_path[path])
+
+    if other_paths := broken_paths[MAX_FINDINGS:]:
+        jobs = sum(jobs_by_path[path] for path in other_paths)
+        text = f"{len(other_paths)} more tasks cannot be imported; they have {jobs:,} waiting job(s)"
+        yield Finding(Grade.FAIL, "tasks", text, "Fix the tasks above, then run pgbus_doctor again.")
+
+    if not broken_paths:
+        yield Finding(Grade.OK, "tasks", f"all {len(jobs_by_path)} task(s) with waiting jobs can be imported")
+
+
+def _import_failure(path: str, jobs: int, error: BaseException) -> Finding:
+    or_more = " or more" if jobs >= TASK_SAMPLE_ROWS else ""  # Only a sample of the jobs was counted.
+    return Finding(
+        Grade.FAIL,
+        "tasks",
+        f"{path} has {jobs:,}{or_more} waiting job(s) and cannot be imported: {first_line(error)}",
+        "Deploy the code that defines it, or cancel these jobs. They fail once the task counts as removed.",
+        path,
+    )

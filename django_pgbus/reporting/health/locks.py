@@ -1,0 +1,142 @@
+"""
+The problems of keys whose parked jobs do not move: halted keys, stuck locks and open circuit breakers.
+
+The admin shows them under Locks, which is the page of the model "semaphore". Its section "#stopped" lists the halted keys
+and the open breakers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from django.utils.translation import gettext, ngettext
+
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import forcing, formatting
+from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
+from django_pgbus.reporting.health.problem import Problem, search_query
+from django_pgbus.reporting.health.wording import MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age
+from django_pgbus.reporting.holders_sql import STUCK_KEYS
+from django_pgbus.reporting.keys import names_of
+from django_pgbus.tasks.secret_keys import ListedKey
+
+STUCK_AFTER: Final = timedelta(minutes=15)  # A lock is stuck if jobs wait this long, and none gets it.
+MAX_STUCK_KEYS: Final = 4
+MAX_SCANNED_LOCKS: Final = 20_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StuckKey(ListedKey):
+    """A concurrency or uniqueness key that none of its parked jobs has got for `seconds`."""
+
+    unique: bool  # whether it is a uniqueness key
+    seconds: float
+    needs_force: bool  # A running sync job holds the key, and a plain cancellation would not interrupt it.
+
+
+def stuck_keys() -> list[StuckKey]:
+    """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
+    # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key.
+    rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_STUCK_KEYS)
+
+    # A key's name may contain a secret, which only the arguments of its jobs reveal. A row may have no `holder`.
+    job_ids = [job_id for row in rows for job_id in (row.holder, row.waiter) if job_id]
+    masked_names = names_of(job_ids)
+    held_by_sync_jobs = forcing.keys_that_need_force([row.key for row in rows])
+    return [
+        StuckKey(
+            key=row.key,
+            name=masked_names.get(row.key, row.name),
+            unique=row.waits_for == "key",
+            seconds=row.seconds,
+            needs_force=(row.waits_for, row.key) in held_by_sync_jobs,
+        )
+        for row in rows
+    ]
+
+
+def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
+    """Yield a problem for each stuck lock, which links to a search for its key."""
+    for key in keys:
+        cause = gettext("Jobs have been parked behind this lock for %(age)s, and it has not been released.")
+        cause %= {"age": age(key.seconds)}
+        if key.needs_force:
+            action = gettext("See where its holder waits.") + f" {forcing.ADVICE}"
+        else:
+            action = gettext("See where its holder waits, and cancel that job if it hangs.")
+        yield Problem.about(
+            [key.label],
+            code="stuck_lock",
+            cause=cause,
+            action=action,
+            page="uniquenesskey" if key.unique else "semaphore",
+            query=search_query(key.reference),
+        )
+
+
+def halted_key_problems(halted_keys: Count) -> Iterator[Problem]:
+    """Yield one problem for all halted keys, if there are any."""
+    if not halted_keys:
+        return
+
+    cause = ngettext(
+        "%(number)s key is halted by a dead letter, and its jobs wait.",
+        "%(number)s keys are halted by dead letters, and their jobs wait.",
+        halted_keys.number,
+    ) % {"number": formatting.count(halted_keys)}
+    yield Problem(
+        code="halted_keys",
+        subject=gettext("Locks"),
+        cause=cause,
+        action=gettext("Fix the cause, then retry or cancel."),
+        page="semaphore",
+        query="#stopped",
+    )
+
+
+def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
+    """Yield a problem for each of the first open breakers, and one with their number if there are more."""
+    action = gettext("Restore the service. The jobs then continue by themselves.")
+    for breaker in breakers.listed[:MAX_LISTED_NAMES]:
+        cause = _describe_breaker(breaker)
+        yield Problem.about(
+            [breaker.label], code="open_breaker", cause=cause, action=action, page="semaphore", query="#stopped"
+        )
+
+    total = breakers.total
+    if total.number > MAX_LISTED_NAMES:
+        cause = ngettext("%(number)s circuit breaker is open.", "%(number)s circuit breakers are open.", total.number)
+        cause %= {"number": formatting.count(total)}
+        yield Problem(
+            code="open_breaker",
+            subject=gettext("Locks"),
+            cause=cause,
+            action=action,
+            page="semaphore",
+            query="#stopped",
+        )
+
+
+def _describe_breaker(breaker: OpenBreaker) -> str:
+    description = ngettext(
+        "The key's circuit breaker has been open for %(age)s, with %(number)s parked job.",
+        "The key's circuit breaker has been open for %(age)s, with %(number)s parked jobs.",
+        breaker.parked.number,
+    ) % {"age": age(breaker.seconds), "number": formatting.count(breaker.parked)}
+
+    # Name only the exception's class. Its message is for those who may view the job, and is among the errors.
+    if breaker.exception:
+        error = breaker.exception.rpartition(".")[2]
+        task = breaker.task[:MAX_NAME_CHARACTERS]
+        description += " " + gettext("It was opened by %(error)s in %(task)s.") % {"error": error, "task": task}
+
+    if breaker.excused_for:
+        warning = gettext(
+            "Failures during the outage use no attempts, but a job that keeps failing for more than %(age)s "
+            "can become a dead letter."
+        )
+        description += " " + warning % {"age": age(breaker.excused_for)}
+    return description

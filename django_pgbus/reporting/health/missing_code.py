@@ -1,0 +1,94 @@
+"""
+The problems of jobs whose code is missing.
+
+A worker parks a job if it lacks the job's code, or a feature of pgbus that the job requires. Both kinds of parked job have
+`waits_for` "feature". Jobs that no worker has parked are found by importing their tasks here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from django.utils.translation import gettext, ngettext
+
+from django_pgbus.execution.runnable import kind_of, load_path
+from django_pgbus.limits.concurrency_stats import Parked
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import formatting
+from django_pgbus.reporting.awaited_code import AwaitedCode, without_awaited
+from django_pgbus.reporting.health import sql
+from django_pgbus.reporting.health.problem import Problem, search_query
+from django_pgbus.reporting.health.wording import list_names
+
+# How many of each job table's oldest rows are checked for tasks that cannot be imported.
+TASK_SAMPLE_ROWS: Final = 500
+MAX_TASK_PATHS: Final = 50
+
+
+def unknown_tasks() -> list[str]:
+    """Return the task paths of the oldest waiting jobs that this process cannot import."""
+    paths = []
+    for row in sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)[:MAX_TASK_PATHS]:
+        try:
+            load_path(row.task, kind_of(row.topic))
+        except (Exception, SystemExit):  # Importing a user's module can raise anything.
+            paths.append(row.task)
+    return paths
+
+
+def problems(
+    awaited: Sequence[AwaitedCode], parked: Mapping[str, Parked], unknown_paths: Sequence[str]
+) -> Iterator[Problem]:
+    """Yield the problems of jobs that wait for new code or a newer pgbus, or whose tasks cannot be imported."""
+    for code in awaited:
+        yield _awaited_code_problem(code)
+
+    if parked:
+        jobs_that_need_feature = without_awaited(parked["feature"].number, awaited)
+        if jobs_that_need_feature:
+            yield _missing_feature_problem(jobs_that_need_feature)
+
+    reported_paths = {code.need.name for code in awaited}
+    for path in unknown_paths:
+        if path not in reported_paths:
+            yield _unknown_task_problem(path)
+
+
+def _awaited_code_problem(code: AwaitedCode) -> Problem:
+    is_deployed = code.until is None  # The wait has no end while a running release has the code.
+    return Problem(
+        code="awaited_code",
+        subject=list_names([code.need.name]),
+        cause=code.explain(),
+        action="" if is_deployed else gettext("Deploy its code, or cancel the jobs."),
+        page="blockedexecution",
+        query=search_query(code.need.name) + "&waits_for=feature",
+    )
+
+
+def _missing_feature_problem(jobs: Count) -> Problem:
+    cause = ngettext(
+        "%(number)s job requires a feature that a worker lacks.",
+        "%(number)s jobs require a feature that a worker lacks.",
+        jobs.number,
+    ) % {"number": formatting.count(jobs)}
+    return Problem(
+        code="missing_feature",
+        subject=gettext("Parked jobs"),
+        cause=cause,
+        action=gettext("Upgrade the workers."),
+        page="blockedexecution",
+        query="?waits_for=feature",
+    )
+
+
+def _unknown_task_problem(path: str) -> Problem:
+    return Problem(
+        code="unknown_task",
+        subject=list_names([path]),
+        cause=gettext("The task has waiting jobs, but cannot be imported on this server."),
+        action=gettext("Deploy its code, or cancel the jobs."),
+        page="message",
+        query=search_query(path),
+    )

@@ -1,0 +1,116 @@
+"""The statistics from which the problems are found. Each is a *part*, which is read, and may fail, on its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.brokers import stats as broker_stats
+from django_pgbus.brokers.stats import InboxStats, RelayStats
+from django_pgbus.events import stats as event_stats
+from django_pgbus.events.stats import SubscriptionStats
+from django_pgbus.insights.stats import current_rates
+from django_pgbus.limits import concurrency_stats
+from django_pgbus.limits.concurrency_stats import Parked
+from django_pgbus.limits.held_slots import HeldSlots
+from django_pgbus.limits.stats import StoppedCounts, stopped_counts
+from django_pgbus.postgres.shared_reads import read_once
+from django_pgbus.postgres.stats import TableStats
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import QueueStats
+from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
+from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
+from django_pgbus.reporting.health import database, dead_letters, locks, missing_code, queues, schedules
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.streams import stats as stream_stats
+from django_pgbus.worker import stats as worker_stats
+from django_pgbus.worker.stats import WorkerStats
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One statistic. The admin reads it only for a user who may view one of the models named in `pages`."""
+
+    label: Text  # names the statistic if it cannot be read
+    ask: Callable[[], Any]
+    pages: tuple[str, ...]
+
+
+# The parts are read in this order. "queues" comes first, because "slots" and "dead" reuse its result.
+PARTS: Final[dict[str, Part]] = {
+    "queues": Part(
+        _("queues"), lambda: read_once(queue_stats.queues), ("queuestate", "message", "delayed", "deadletter")
+    ),
+    "workers": Part(
+        _("workers"),
+        lambda: worker_stats.mark_gone(worker_stats.workers()),
+        ("worker", "queuestate", "streamlog", "subscription"),
+    ),
+    "slots": Part(_("slots"), queues.slots_of_paused_queues, ("queuestate",)),
+    "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
+    "code": Part(_("jobs that wait for new code"), awaited_code, ("blockedexecution",)),
+    "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
+    "breakers": Part(_("circuit breakers"), open_breakers, ("semaphore",)),
+    "stuck": Part(_("stuck locks"), locks.stuck_keys, ("semaphore", "uniquenesskey")),
+    "dead": Part(_("dead letters"), dead_letters.dead_tasks, ("deadletter",)),
+    "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, ("subscription",)),
+    "alarms": Part(_("stream alerts"), stream_stats.alarms, ("streamlog",)),
+    "relays": Part(_("relays"), broker_stats.relays, ("streamlog",)),
+    "inboxes": Part(_("inboxes"), broker_stats.inboxes, ("inboxstate",)),
+    "schedules": Part(_("schedules"), schedules.troubled_schedules, ("schedule",)),
+    "unknown": Part(_("tasks of waiting jobs"), lambda: missing_code.unknown_tasks(), ("message",)),
+    "rates": Part(_("queue throughput"), current_rates, ("runcount",)),
+    "tables": Part(_("tables"), lambda: database.tables(), ("worker",)),
+    "held": Part(_("open transactions"), lambda: database.long_transactions(0.0), ("worker",)),
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Readings:
+    """The results of `PARTS`. A field is None if its query has failed, or if the admin's user may not view it."""
+
+    queues: Sequence[QueueStats] | None = None
+    workers: Sequence[WorkerStats] | None = None
+    held_slots: Mapping[str, HeldSlots] | None = None  # by paused queue
+    parked: Mapping[str, Parked] | None = None  # by what the jobs wait for, such as "semaphore" or "feature"
+    awaited_code: Sequence[AwaitedCode] | None = None
+    stopped_keys: StoppedCounts | None = None
+    breakers: OpenBreakers | None = None
+    stuck_keys: Sequence[locks.StuckKey] | None = None
+    dead_tasks: Sequence[dead_letters.DeadTask] | None = None
+    subscriptions: Sequence[SubscriptionStats] | None = None
+    stream_alarms: stream_stats.Alarms | None = None
+    relays: Sequence[RelayStats] | None = None
+    inboxes: Sequence[InboxStats] | None = None
+    troubled_schedules: Sequence[schedules.TroubledSchedules] | None = None
+    unknown_tasks: Sequence[str] | None = None  # the paths that cannot be imported
+    rates: Mapping[str, float] | None = None  # runs per second, by queue
+    tables: Sequence[TableStats] | None = None
+    transactions: Sequence[database.OpenTransaction] | None = None
+
+    @classmethod
+    def from_parts(cls, results: Mapping[str, Any]) -> Readings:
+        """Return the readings, given the result of each part that was read by its name in `PARTS`."""
+        return cls(
+            queues=results.get("queues"),
+            workers=results.get("workers"),
+            held_slots=results.get("slots"),
+            parked=results.get("parked"),
+            awaited_code=results.get("code"),
+            stopped_keys=results.get("stopped"),
+            breakers=results.get("breakers"),
+            stuck_keys=results.get("stuck"),
+            dead_tasks=results.get("dead"),
+            subscriptions=results.get("subscriptions"),
+            stream_alarms=results.get("alarms"),
+            relays=results.get("relays"),
+            inboxes=results.get("inboxes"),
+            troubled_schedules=results.get("schedules"),
+            unknown_tasks=results.get("unknown"),
+            rates=results.get("rates"),
+            tables=results.get("tables"),
+            transactions=results.get("held"),
+        )
