@@ -108,6 +108,6 @@ def _run_check(subject: str, check: Check) -> Findings:
     try:
         yield from check()
     except Exception as error:
-        # A database error may be only a timeout or a missing privilege, and does not show that anything is broken.
+        # A statement can fail just because of the doctor's short timeout, so a database error is only a warning.
         grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
         yield Finding(grade, subject, f"the check could not run: {first_line(error)}")

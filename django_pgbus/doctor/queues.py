@@ -56,7 +56,8 @@ def _served_queue_names(backlogs: Sequence[Any], workers: Sequence[WorkerStats])
 def _paused_finding(backlog: Any, slots: HeldSlots | None) -> Finding:
     """`slots` describes the concurrency slots that the queue's jobs hold, if any."""
     if backlog.paused_until:
-        remedy = f"The pause ends at {backlog.paused_until:%Y-%m-%d %H:%M:%S%z}. Resume it earlier on the admin's Queues page."
+        end = f"{backlog.paused_until:%Y-%m-%d %H:%M:%S%z}"
+        remedy = f"The pause ends at {end}. Resume it earlier on the admin's Queues page."
     else:
         remedy = "Resume it on the Queues page of the admin."
     if slots is not None:

@@ -136,7 +136,7 @@ def test_the_keys_of_a_group_that_is_neither_stored_nor_imported_are_masked(admi
 @pytest.mark.parametrize("most_groups", [1, stats.MAX_GROUPS])
 @pytest.mark.parametrize("handler", [GONE_CONSUMER, "tests.admin.consumers.removed"])
 def test_one_unknown_group_hides_the_payloads(admin_client, handler, most_groups, monkeypatch):
-    monkeypatch.setattr(stats, "MAX_GROUPS", most_groups)
+    monkeypatch.setattr(stats.stream_states, "MAX_GROUPS", most_groups)
     stream = ConsumerGroupFactory(stream=a_stream()).stream
     ConsumerGroupFactory(stream=stream, name="unknown", handler=handler)
     append(stream, {"card": SECRET})

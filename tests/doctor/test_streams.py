@@ -159,7 +159,7 @@ def test_a_consumed_but_undeclared_stream_is_named(look: Look) -> None:
 
 
 def test_of_many_groups_only_the_first_are_checked_with_a_notice(look: Look, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.streams.stats.OVERVIEW_GROUPS_PER_STREAM", 1)
+    monkeypatch.setattr("django_pgbus.streams.stats.stream_states.OVERVIEW_GROUPS_PER_STREAM", 1)
     a_stream()
     for name in ("mail", "totals"):
         a_group(group=name)
@@ -178,7 +178,8 @@ class TestStalled:
 
     @pytest.fixture(autouse=True)
     def at_once(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(stats, "STALLED_AFTER", timedelta(0))
+        monkeypatch.setattr(stats.group_states, "STALLED_AFTER", timedelta(0))
+        monkeypatch.setattr(stats.group_alarms, "STALLED_AFTER", timedelta(0))
         monkeypatch.setattr(stalls, "_is_too_long", lambda duration, group: duration is not None)
 
     def test_a_group_that_has_claimed_nothing_is_explained(self, look: Look) -> None:

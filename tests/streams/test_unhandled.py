@@ -115,7 +115,7 @@ def test_a_dead_letter_counts_once_it_is_retried():
 
 
 def test_the_groups_share_a_limit_and_the_lag_then_shows_the_backlog(monkeypatch):
-    monkeypatch.setattr(stats, "UNHANDLED_ROW_BUDGET", 8)
+    monkeypatch.setattr(stats.group_states, "UNHANDLED_ROW_BUDGET", 8)
     stream = a_stream(entries=20)
     ConsumerGroupFactory(stream=stream, name="unread")
     waiting = ConsumerGroupFactory(stream=stream, name="waiting", cursor__claimed=20, cursor__committed=10)
