@@ -131,8 +131,8 @@ class TableScan:
     def advance_for(self, filter: JobFilter, seconds: float) -> None:
         """Parse as many tracebacks as should fit in `seconds`, unless they are too few to be worth a statement."""
         affordable = int(PLANNED_SHARE * seconds / max(self.seconds_per_row, 1e-9))
-        worth_a_statement = FIRST_PARSED_ROWS["retrying"] // 4
-        if affordable >= worth_a_statement:
+        min_rows = FIRST_PARSED_ROWS["retrying"] // 4  # a quarter of the smallest first statement
+        if affordable >= min_rows:
             self.advance(filter, max(1, min(affordable, MAX_PARSED_ROWS)))
 
     def advance(self, filter: JobFilter, most: int, among: Sequence[int] | None = None) -> None:

@@ -5,6 +5,7 @@ The read-only statements that group failed jobs by their errors. Each one reads 
 id, both descending. It continues after the row that `at` and `below` name, or reads only the jobs in `ids`.
 A job's `errors` is a JSON array of {"exception", "traceback", "failed_at", ...}, so `errors -> -1` is its last error.
 A filter that is not set is passed as NULL, '' or an empty array.
+`OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that its columns are computed only once.
 """
 
 from django_pgbus.postgres import Statement
@@ -26,7 +27,8 @@ def failing_line(traceback: str, code_path: str) -> str:
     Select the `location` of a traceback's innermost frame in the project, or else of its last frame.
 
     Splitting the traceback at `File "` gives its heading, and then one `part` for each frame. The installed package that
-    contains the task or handler at `code_path` counts as part of the project.
+    contains the task or handler at `code_path` counts as part of the project. False sorts before true, so the order puts
+    the project's frames first, and among them the innermost, which has the highest `n`.
     """
     is_outside_own_package = f"strpos(path, (SELECT '-packages/' || split_part({code_path}, '.', 1) || '/')) = 0"
     return f"""
@@ -46,7 +48,11 @@ def failing_line(traceback: str, code_path: str) -> str:
 
 
 def _as_timestamp(json_value: str) -> str:
-    """Convert a JSON string to a timestamp, or to NULL if it is not a valid time with a zone."""
+    """
+    Convert a JSON string to a timestamp, or to NULL if it is not a valid time with a zone.
+
+    A plain cast would fail the whole statement. The JSON path ignores errors (`true`), and `#>>` returns its result as text.
+    """
     return f"""(jsonb_path_query_first(
         {json_value}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
     ) #>> '{{}}')::timestamptz"""
@@ -54,7 +60,8 @@ def _as_timestamp(json_value: str) -> str:
 
 # --- The parts of `GROUPS`, in the order in which they run --------------------------------------------------
 
-# `letters`: the dead letters of the period. A `candidate` is a job that has failed, which every dead letter has.
+# `letters`: the dead letters of the period, unless `ids` are given. `candidate` says that a job has failed, and can be
+# false only for a delayed job.
 _LETTERS = """
     SELECT id, task, queue, died_at AS at, true AS candidate
     FROM pgbus_dead_letters

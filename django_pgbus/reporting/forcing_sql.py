@@ -4,6 +4,7 @@ from django_pgbus.postgres import Statement
 
 # Lists the tasks of the running jobs that hold these keys. Only the first `limit` slots of a concurrency key are read.
 # A uniqueness key with the strategy 'until_finished' is left out, because a batch holds it and not a job.
+# `OFFSET 0` makes PostgreSQL look each holder up by its id, instead of joining the whole table.
 RUNNING_HOLDERS = Statement(
     sql="""
     SELECT DISTINCT held.waits_for, wanted.key, job.task, job.topic

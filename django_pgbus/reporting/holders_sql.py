@@ -1,8 +1,14 @@
-"""The read-only statements that find which keys of parked jobs are held, and which are stuck."""
+"""
+The read-only statements that find which keys of parked jobs are held, and which are stuck.
+
+`waits_for` is the kind of a key: 'semaphore' for a concurrency key, or 'key' for a uniqueness key. A parked job is due if
+its `due_at` is NULL, and `due_at, priority DESC, id` is the order in which a key's jobs take their turns.
+`OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that each row is looked up by its key.
+"""
 
 from django_pgbus.postgres import Statement
 
-# Returns one row for each of `keys` that is held, as a concurrency key ('semaphore') or as a uniqueness key ('key').
+# Returns one row for each of `keys` that is held, and each kind of key.
 # A concurrency key's `holders` are counted up to `limit`, and `ordered` says whether one of them is an ordered job.
 # `id` is the job that holds a uniqueness key or, with the strategy 'until_finished', the batch.
 HELD_KEYS = Statement(

@@ -1,4 +1,8 @@
-"""The read-only statements that help to interpret what an operator has typed."""
+"""
+The read-only statements that help to interpret what an operator has typed.
+
+A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
+"""
 
 from django_pgbus.postgres import Statement
 

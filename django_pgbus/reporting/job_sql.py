@@ -1,4 +1,8 @@
-"""The read-only statements that read the payloads of listed jobs."""
+"""
+The read-only statements that read the payloads of listed jobs.
+
+A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
+"""
 
 from django_pgbus.postgres import Statement
 

@@ -170,7 +170,8 @@ _ALL_JOBS = " UNION ALL ".join([_READY_AND_RUNNING_JOBS, _DELAYED_JOBS, _PARKED_
 
 # --- The conditions on a `job`. Their parameters are the fields of `JobFilter` ------------------------------
 
-# `reason` may list several reasons, separated by commas. A job counts as a workflow once it has stored a step.
+# Each line passes every job if its filter is not set. `reason` may list several reasons, separated by commas. A job counts
+# as a workflow once it has stored a step.
 _MATCHES_COLUMNS = """
     job.state = ANY (%(states)s::text[])
     AND (%(tasks)s::text[] = '{}' OR job.task = ANY (%(tasks)s::text[]))
@@ -204,7 +205,7 @@ _MATCHES_PERIOD = f"""
              AND tstzrange(%(since)s::timestamptz, %(until)s::timestamptz) @> ({_ENQUEUED_OR_FIRST_FAILED_AT})))
 """
 
-# The last error has this class, given as a dotted path or as the part after the last dot.
+# The last error (`errors -> -1`) has this class, given as a dotted path or as the part after the last dot.
 _MATCHES_EXCEPTION = """(
     %(exception)s::text = '' OR %(exception)s::text IN (
         job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1)))
@@ -261,8 +262,8 @@ _HIDDEN_JOB_MAY_CONTAIN_TEXT = """
     concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
     ~ ALL (%(patterns)s::text[])
 """
-# `id` and `named_event` are set if the text is the id of a job or an event. The final ELSE passes every job whose code has
-# sensitive arguments, or is not known to the caller yet.
+# `id` and `named_event` are set if the text is the id of a job or an event. `plain` code declares nothing sensitive, and
+# `hidden` code cannot be imported. Any other job passes, because only Python can mask it and then look for the text.
 _MAY_CONTAIN_TEXT = f"""
     CASE
         WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true
