@@ -98,8 +98,8 @@ class Entry(ModelAdmin):
 
     @property
     def urls(self) -> list[URLPattern]:
-        """Return the patterns of `get_urls()`. Wrapping the views here also covers those that a subclass has added there."""
-        install_menu(self.admin_site)
+        """Return the routes, also those that a subclass has added, with control characters escaped on all their pages."""
+        install_menu(self.admin_site)  # Django reads `urls` before any request, even while the page is a stand-in.
         patterns = self.get_urls()
         for pattern in patterns:
             pattern.callback = escaping_controls(pattern.callback)
