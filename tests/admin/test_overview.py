@@ -16,8 +16,8 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.safestring import mark_safe
 
-from django_pgbus.admin import overview as overview_page
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.overview import reading
 from django_pgbus.models import DeadLetter, EntryException, StreamLog
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
@@ -180,7 +180,7 @@ def test_queues_show_their_workers(admin_client: Client) -> None:
 def test_among_many_queues_those_that_need_attention_are_shown(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.overview.MAX_ROWS", 3)
+    monkeypatch.setattr("django_pgbus.admin.overview.tables.MAX_ROWS", 3)
     WorkerFactory(queues="a*, b*: 5")
     MessageFactory(queue="a1")
     MessageFactory(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
@@ -245,8 +245,8 @@ def test_sections_that_the_user_may_not_view_run_no_query(
     places: Places, login: Login, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[str] = []
-    for name, part in overview_page.PARTS.items():
-        monkeypatch.setitem(overview_page.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
+    for name, part in reading.PARTS.items():
+        monkeypatch.setitem(reading.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
     shown(login("view_blockedexecution"))
     assert asked == ["parked", "code"]
 
@@ -388,10 +388,10 @@ def test_an_open_transaction_is_reported_with_its_owner() -> None:
 
 
 def test_the_advice_for_a_prepared_transaction_uses_its_name() -> None:
-    from django_pgbus.admin.overview import transaction
+    from django_pgbus.admin.overview.tables import transaction_row
 
     held = OpenTransaction(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
-    assert transaction(held)["end"] == "ROLLBACK PREPARED 'it''s'"
+    assert transaction_row(held)["end"] == "ROLLBACK PREPARED 'it''s'"
 
 
 def test_warnings_of_each_kind_are_limited(admin_client: Client) -> None:
@@ -418,10 +418,10 @@ def failing() -> Any:
 
 
 def slow() -> Any:
-    exceed_statement_timeout(overview_page.STATEMENT_TIMEOUT_MS)
+    exceed_statement_timeout(reading.STATEMENT_TIMEOUT_MS)
 
 
-PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name not in {"inboxes", "relays"}]
+PARTS_WITHOUT_BROKERS = [name for name in reading.PARTS if name not in {"inboxes", "relays"}]
 
 
 @pytest.mark.parametrize("part", PARTS_WITHOUT_BROKERS)
@@ -433,9 +433,9 @@ PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name not in {"i
 def test_a_failing_section_does_not_affect_the_others(
     part: str, fault: Callable[[], Any], places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(overview_page.PARTS, part, replace(overview_page.PARTS[part], ask=fault))
+    monkeypatch.setitem(reading.PARTS, part, replace(reading.PARTS[part], ask=fault))
     response = shown(admin_client)
-    assert response.context["unread"] == [str(overview_page.PARTS[part].label)]
+    assert response.context["unread"] == [str(reading.PARTS[part].label)]
     text = response.content.decode()
     assert "Currently unavailable:" in text
     read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.EMPTY_VALUE}
@@ -454,7 +454,7 @@ def test_a_failing_section_does_not_affect_the_others(
 def test_a_section_that_times_out_shows_a_notice(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=slow))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=slow))
     response = shown(admin_client)
     assert response.context["unread"] == ["parked jobs (took too long)"]
     assert cards(admin_client)["ready"]["number"] == "1"
@@ -463,9 +463,9 @@ def test_a_section_that_times_out_shows_a_notice(
 def test_the_list_of_pages_works_without_the_database(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(overview_page, "bounded", lambda timeout_ms: away())
+    monkeypatch.setattr(reading, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
-    assert len(response.context["unread"]) == len(overview_page.PARTS) - 1
+    assert len(response.context["unread"]) == len(reading.PARTS) - 1
     assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}
     text = response.content.decode()
     assert "Queue statistics are currently unavailable." in text
@@ -475,10 +475,10 @@ def test_the_list_of_pages_works_without_the_database(
 def test_an_internal_error_is_logged(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=away))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=away))
     shown(admin_client)
     assert not caplog.records
-    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=wrong))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=wrong))
     shown(admin_client)
     assert [record.exc_info[0] for record in caplog.records if record.name == "django_pgbus"] == [ValueError]
 

@@ -33,7 +33,7 @@ EXCEPTIONS = {
     # It has the fragments that the `sql` modules share.
     "queues/fragments.py",
     # They show SQL to an operator, or recognise that of a job, and do not run it.
-    "admin/overview.py",
+    "admin/overview/tables.py",
     "doctor/indexes.py",
     "doctor/permissions.py",
     "doctor/schema.py",
