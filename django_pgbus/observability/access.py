@@ -26,10 +26,12 @@ def access(request: HttpRequest) -> Access:
     token = bearer(request)
     if token is not None:
         return Access.GRANTED if is_token(token, get_settings().METRICS_TOKEN) else Access.UNKNOWN
-    user = getattr(request, "user", None)
+    user = getattr(request, "user", None)  # A project without AuthenticationMiddleware has no user.
     if user is None or not user.is_authenticated:
         return Access.UNKNOWN
-    return Access.GRANTED if user.is_active and user.is_staff and user.has_perm(VIEW_PERMISSION) else Access.REFUSED
+    if user.is_active and user.is_staff and user.has_perm(VIEW_PERMISSION):
+        return Access.GRANTED
+    return Access.REFUSED
 
 
 def bearer(request: HttpRequest) -> str | None:
@@ -38,12 +40,12 @@ def bearer(request: HttpRequest) -> str | None:
     return token.strip() if scheme.lower() == "bearer" else None
 
 
-def is_token(given: str, expected: str | None) -> bool:
+def is_token(token: str, expected: str | None) -> bool:
     """Compare a token with the configured one in constant time. If no token is configured, return False."""
     if not expected:
         return False
     try:
-        sent = given.encode("latin-1")  # Django decodes headers as Latin-1, so this restores the bytes.
+        token_bytes = token.encode("latin-1")  # Django decodes headers as Latin-1, so this restores the bytes.
     except UnicodeEncodeError:
         return False
-    return secrets.compare_digest(sent, expected.encode())
+    return secrets.compare_digest(token_bytes, expected.encode())

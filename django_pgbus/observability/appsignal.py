@@ -11,7 +11,7 @@ import time
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from django.db import connections, transaction
 
@@ -29,9 +29,11 @@ NAME: Final = "pgbus"
 # How long a process stays elected as the sender of the metrics. The probe renews the election once a minute, so another
 # process takes over after two missed runs.
 LEADER_TERM: Final = "150 seconds"
-FINISHED: Final = {"succeeded", "failed", "dead"}
+# The outcomes of the runs that count as throughput.
+FINISHED_OUTCOMES: Final = {"succeeded", "failed", "dead"}
 ACTIVE_HEALTH_VALUES: Final = {Health.BEATING.value, Health.DEAF.value}
 
+# Gauges that dashboards built for the pgbus Ruby gem expect, each with the metric whose samples it adds up.
 SUMS: Final = {
     "pgbus_total_depth": engine_metrics.DEPTH,
     "pgbus_total_visible": engine_metrics.READY,
@@ -40,27 +42,35 @@ SUMS: Final = {
 }
 
 Tags = dict[str, str | int | float | bool]
-Gauge = tuple[str, float, Tags]
-Values = Sequence[tuple[tuple[str, ...], float]]
-Gauges = Mapping[Metric, Values]
-CounterValues = Mapping[tuple[Metric, tuple[str, ...]], float]
+Labels = tuple[str, ...]  # the values of a metric's labels, such as a queue's name
+Samples = Mapping[Metric, Sequence[tuple[Labels, float]]]
+
+
+class Gauge(NamedTuple):
+    """A value to send to AppSignal."""
+
+    name: str
+    value: float
+    tags: Tags
+
+
+class Series(NamedTuple):
+    """A counter with one combination of labels."""
+
+    metric: Metric
+    labels: Labels
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """
-    State kept between runs of the AppSignal probe.
+    """What a process keeps between runs of the probe. AppSignal takes increases, so the sender remembers the totals."""
 
-    It holds this process's id in the election of the one process that sends metrics and, if elected, the last counter
-    values.
-    """
-
-    id: uuid.UUID = field(default_factory=uuid.uuid4)
-    counted: CounterValues | None = None
-    at: float = 0.0
-    # The counter metrics for which an earlier probe run read every series (combination of labels), even if there were none.
-    # A series that appears later must be new, so its whole value is sent as an increase.
-    complete: frozenset[Metric] = frozenset()
+    id: uuid.UUID = field(default_factory=uuid.uuid4)  # identifies this process in the election
+    totals: Mapping[Series, float] | None = None  # None unless this process was the sender in the previous run
+    sent_at: float = 0.0  # on the monotonic clock
+    # The counters of which an earlier run read every series, even if there were none. A series that appears later must be
+    # new, so its whole value is sent as an increase.
+    fully_read: frozenset[Metric] = frozenset()
 
 
 def register() -> None:
@@ -74,12 +84,14 @@ def probe(state: State | None) -> State:
     """Send the metrics if this process is the one elected to do so. AppSignal passes the returned state to the next call."""
     state = state or State()
     try:
-        return _send(scrape(), state) if _elected(state.id) else State(state.id)
+        if not _win_election(state.id):
+            return State(state.id)  # Forget the totals, because another process sends their increases.
+        return _send(scrape(), state)
     finally:
         connections[database()].close()  # Django does not close connections in AppSignal's thread.
 
 
-def _elected(id: uuid.UUID) -> bool:
+def _win_election(id: uuid.UUID) -> bool:
     with transaction.atomic(using=database()), bounded():
         return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=id, term=LEADER_TERM) is not None
 
@@ -88,64 +100,82 @@ def _send(families: Sequence[Family], state: State) -> State:
     """Send the gauges and the increase of each counter, and return the state for the next run."""
     from appsignal import increment_counter, set_gauge
 
-    now, before = time.monotonic(), state.counted
-    of_kind = {
-        kind: {family.metric: family.numbers() for family in families if family.metric.kind is kind}
-        for kind in MetricKind
-    }
-    gauges = of_kind[MetricKind.GAUGE]
-    counted = {
-        (metric, labels): value for metric, found in of_kind[MetricKind.COUNTER].items() for labels, value in found
-    }
-    no_series_omitted = not any(value for _, value in gauges[LEFT_OUT])
-    rises = _increases(counted, before or {}, state.complete if no_series_omitted else frozenset())
+    now = time.monotonic()
+    gauges = _samples(families, MetricKind.GAUGE)
+    counters = _samples(families, MetricKind.COUNTER)
+    totals = {Series(metric, labels): total for metric, samples in counters.items() for labels, total in samples}
+    previous_totals = state.totals or {}
+
+    # A scrape leaves out series if there are too many. One that appears then may be old, so no counter is fully read.
+    if any(left_out for _labels, left_out in gauges[LEFT_OUT]):
+        increases = _increases(totals, previous_totals, fully_read=frozenset())
+        fully_read: frozenset[Metric] = frozenset()
+    else:
+        increases = _increases(totals, previous_totals, state.fully_read)
+        fully_read = state.fully_read.union(counters)
+
     for metric, samples in gauges.items():
         for labels, value in samples:
             set_gauge(metric.name, value, _tags(metric, labels))
-    for name, value, tags in (*_of_queues(gauges), *_sums(gauges)):
-        set_gauge(name, value, tags)
-    for (metric, labels), rise in rises.items():
-        increment_counter(metric.name.removesuffix("_total"), rise, _tags(metric, labels))
-    if before is not None:
-        finished = sum(rise for (metric, labels), rise in rises.items() if metric == RUNS and labels[-1] in FINISHED)
-        set_gauge("pgbus_throughput_rate", finished / max(1.0, now - state.at), {})
-    complete = state.complete.union(of_kind[MetricKind.COUNTER]) if no_series_omitted else frozenset()
-    # Keep the old values of counters that could not be read, so that the next run sends their increase.
-    return State(state.id, {**(before or {}), **counted}, now, complete)
+    for gauge in (*_queue_gauges(gauges), *_summed_gauges(gauges)):
+        set_gauge(gauge.name, gauge.value, gauge.tags)
+    for (metric, labels), increase in increases.items():
+        increment_counter(metric.name.removesuffix("_total"), increase, _tags(metric, labels))
+    if state.totals is not None:
+        seconds = max(1.0, now - state.sent_at)
+        set_gauge("pgbus_throughput_rate", _finished_runs(increases) / seconds, {})
+
+    # Keep the old totals of counters that could not be read, so that the next run sends their increase.
+    return State(id=state.id, totals={**previous_totals, **totals}, sent_at=now, fully_read=fully_read)
 
 
-def _increases(counted: CounterValues, before: CounterValues, complete: frozenset[Metric]) -> CounterValues:
-    """
-    Return the increase of each counter series since the previous probe run.
-
-    A series that is missing from `before` counts from 0 if its metric is in `complete`. Otherwise it is omitted, because it
-    may have existed without being read.
-    """
-    rises = {key: value - before.get(key, 0) for key, value in counted.items() if key in before or key[0] in complete}
-    return {key: rise for key, rise in rises.items() if rise > 0}
+def _samples(families: Sequence[Family], kind: MetricKind) -> Samples:
+    return {family.metric: family.numbers() for family in families if family.metric.kind is kind}
 
 
-# --- metric names that dashboards built for the pgbus Ruby gem expect ---------------------------------
+def _increases(
+    totals: Mapping[Series, float], previous_totals: Mapping[Series, float], fully_read: frozenset[Metric]
+) -> dict[Series, float]:
+    """Return the series that have risen since the previous run, each with its increase."""
+    increases = {}
+    for series, total in totals.items():
+        if series not in previous_totals and series.metric not in fully_read:
+            continue  # The series may have existed without being read, so its increase is unknown.
+        increase = total - previous_totals.get(series, 0)
+        if increase > 0:
+            increases[series] = increase
+    return increases
 
 
-def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
-    for labels, value in gauges.get(engine_metrics.READY, ()):
-        yield "pgbus_queue_visible_depth", value, _tags(engine_metrics.READY, labels)
-    for labels, value in gauges.get(engine_metrics.OLDEST_READY, ()):
-        yield "pgbus_queue_latency", value * 1000, _tags(engine_metrics.OLDEST_READY, labels)
+def _finished_runs(increases: Mapping[Series, float]) -> float:
+    return sum(
+        increase
+        for series, increase in increases.items()
+        if series.metric == RUNS and _tags(RUNS, series.labels)["outcome"] in FINISHED_OUTCOMES
+    )
 
 
-def _sums(gauges: Gauges) -> Iterator[Gauge]:
-    """Yield gauges summed over all queues, tables or workers. A gauge that could not be read has no sum, not 0."""
-    if engine_metrics.DEPTH in gauges:
-        yield "pgbus_total_queues", len(gauges[engine_metrics.DEPTH]), {}
+def _queue_gauges(gauges: Samples) -> Iterator[Gauge]:
+    """Yield two gauges of each queue again, under the names that dashboards built for the pgbus Ruby gem expect."""
+    for labels, ready_jobs in gauges.get(engine_metrics.READY, ()):
+        yield Gauge("pgbus_queue_visible_depth", ready_jobs, _tags(engine_metrics.READY, labels))
+    for labels, seconds in gauges.get(engine_metrics.OLDEST_READY, ()):
+        milliseconds = seconds * 1000
+        yield Gauge("pgbus_queue_latency", milliseconds, _tags(engine_metrics.OLDEST_READY, labels))
+
+
+def _summed_gauges(gauges: Samples) -> Iterator[Gauge]:
+    """Yield the gem's sums over all queues, tables or workers. A gauge that could not be read has no sum, not 0."""
+    if engine_metrics.DEPTH in gauges:  # It has one sample for each queue.
+        yield Gauge("pgbus_total_queues", len(gauges[engine_metrics.DEPTH]), tags={})
     for name, metric in SUMS.items():
         if metric in gauges:
-            yield name, sum(value for _, value in gauges[metric]), {}
+            yield Gauge(name, sum(value for _labels, value in gauges[metric]), tags={})
     if engine_metrics.WORKERS in gauges:
-        working = sum(value for labels, value in gauges[engine_metrics.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
-        yield "pgbus_active_processes", working, {}
+        workers_by_health = gauges[engine_metrics.WORKERS]
+        active_workers = sum(count for (health,), count in workers_by_health if health in ACTIVE_HEALTH_VALUES)
+        yield Gauge("pgbus_active_processes", active_workers, tags={})
 
 
-def _tags(metric: Metric, labels: tuple[str, ...]) -> Tags:
-    return {**dict(zip(metric.labels, labels, strict=True))}
+def _tags(metric: Metric, labels: Labels) -> Tags:
+    return dict(zip(metric.labels, labels, strict=True))

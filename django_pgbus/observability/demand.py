@@ -19,7 +19,7 @@ from django_pgbus.queues.stats import MAX_COUNT, MAX_QUEUES, Count
 # Schedules and rate limits count this many seconds early. A new worker is then running before `missed="skip"` drops a
 # slot, and a worker is not stopped between two starts of a rate limit.
 AHEAD_SECONDS: Final = 60.0
-MAX_KEYS: Final = 1_000  # of each kind
+MAX_KEYS: Final = 1_000  # for each kind of wait: rate limits, concurrency limits, uniqueness keys, breakers
 ROW_BUDGET: Final = 10_000  # parked jobs, divided among the keys of one kind
 
 
@@ -42,24 +42,35 @@ class Demand:
 def measure() -> Demand:
     """Return the current demand. Call this in one snapshot, so that a job that moves between tables is counted once."""
     queues = read_once(queue_stats.queues)
-    paused = {queue.name for queue in queues if queue.paused}
-    due = sql.DUE.row(ahead=AHEAD_SECONDS, most=MAX_QUEUES, limit=MAX_COUNT)
-    delayed = (delays.due for name, delays in read_once(queue_stats.delays).items() if name not in paused)
+    unpaused_queues = [queue for queue in queues if not queue.paused]
+    paused_names = {queue.name for queue in queues if queue.paused}
+
+    # A job that was enqueued for later is delayed or, if it has a limit, may be parked until it is due.
+    due_counts = sql.DUE.row(ahead=AHEAD_SECONDS, most=MAX_QUEUES, limit=MAX_COUNT)
+    due_jobs = Count.capped(due_counts.parked)
+    for name, delays in read_once(queue_stats.delays).items():
+        if name not in paused_names:
+            due_jobs += delays.due
+
     return Demand(
-        ready=sum((queue.ready for queue in queues if not queue.paused), Count(0)),
+        ready=sum((queue.ready for queue in unpaused_queues), Count(0)),
         claimed=sum((queue.running for queue in queues), Count(0)),  # A pause does not stop a running job.
-        due=sum(delayed, Count.capped(due.parked)),
+        due=due_jobs,
         parked=_startable(),
-        schedules=Count.capped(due.schedules),
+        schedules=Count.capped(due_counts.schedules),
     )
 
 
 def _startable() -> Count:
     """Count the parked jobs that a worker could start. Of a key that is not a rate limit, one job counts."""
     total = Count(0)
-    for kind in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
-        # A key that was not read may have a job that can start, so keep one worker.
-        total += Count(max(1, kind.number), more=True) if kind.keys > MAX_KEYS else Count(kind.number)
+    # There is one row for each kind of wait, with the number of `keys` that were read and the `number` of jobs.
+    for row in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
+        if row.keys > MAX_KEYS:
+            # A key that was not read may have a job that can start, so keep one worker.
+            total += Count(max(1, row.number), more=True)
+        else:
+            total += Count(row.number)
     return total
 
 

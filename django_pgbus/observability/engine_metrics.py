@@ -1,4 +1,9 @@
-"""The metrics of queues, finished jobs, workers and the database."""
+"""
+The metrics of queues, finished jobs, workers and the database.
+
+A `Metric` has a name, a help text and label names. It is `bounded` if its query stops counting at a limit. Each `read_`
+function passes an object, such as one queue's statistics, to `set_each()`, which records every metric's `value` of it.
+"""
 
 from __future__ import annotations
 
@@ -17,56 +22,56 @@ from django_pgbus.worker.stats import Health, WorkerStats
 
 # --- Metrics for queues -------------------------------------------------------------------------------------
 
-QUEUE: Final = ("queue",)
+QUEUE_LABEL: Final = ("queue",)
 
 DEPTH: Final = Metric(
     "pgbus_queue_depth",
     "Jobs in the queue that are ready, running or delayed. Parked jobs have separate metrics.",
-    QUEUE,
+    QUEUE_LABEL,
     bounded=True,
     value=lambda queue: queue.ready + queue.running + queue.delayed,
 )
 READY: Final = Metric(
     "pgbus_queue_ready",
     "Jobs in the queue that a worker can claim now.",
-    QUEUE,
+    QUEUE_LABEL,
     bounded=True,
     value=lambda queue: queue.ready,
 )
 DEAD: Final = Metric(
     "pgbus_queue_dead_letters",
     "Jobs in the queue that failed permanently.",
-    QUEUE,
+    QUEUE_LABEL,
     bounded=True,
     value=lambda queue: queue.dead,
 )
 OLDEST_READY: Final = Metric(
     "pgbus_queue_oldest_claimable_age_seconds",
     "How long the oldest ready job in the queue has been ready, not counting any delay; 0 if there is none.",
-    QUEUE,
+    QUEUE_LABEL,
     value=lambda queue: queue.oldest_ready or 0.0,
 )
-OF_QUEUES: Final = (
+QUEUE_METRICS: Final = (
     DEPTH,
     READY,
     Metric(
         "pgbus_queue_running",
         "Jobs in the queue that a worker has claimed.",
-        QUEUE,
+        QUEUE_LABEL,
         bounded=True,
         value=lambda queue: queue.running,
     ),
     Metric(
         "pgbus_queue_delayed",
         "Jobs in the queue that are scheduled to run later.",
-        QUEUE,
+        QUEUE_LABEL,
         bounded=True,
         value=lambda queue: queue.delayed,
     ),
     Metric(
         "pgbus_queue_parked",
         "Jobs of the queue that are parked, for example behind a limit or a uniqueness key.",
-        QUEUE,
+        QUEUE_LABEL,
         bounded=True,
         value=lambda queue: queue.parked,
     ),
@@ -75,24 +80,27 @@ OF_QUEUES: Final = (
     Metric(
         "pgbus_queue_oldest_due_age_seconds",
         "How long the most overdue delayed job in the queue has been due without becoming ready; 0 if there is none.",
-        QUEUE,
+        QUEUE_LABEL,
+        # `next_due` is the number of seconds until the next job is due, so it is negative for an overdue job.
         value=lambda queue: max(0.0, -(queue.next_due or 0.0)),
     ),
-    Metric("pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE, value=lambda queue: queue.paused),
+    Metric(
+        "pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE_LABEL, value=lambda queue: queue.paused
+    ),
 )
 
-OF_DELAYS: Final = (
+DELAY_METRICS: Final = (
     Metric(
         "pgbus_queue_retrying",
         "Delayed jobs in the queue that failed and wait for their next attempt.",
-        QUEUE,
+        QUEUE_LABEL,
         bounded=True,
         value=lambda delays: delays.retrying,
     ),
     Metric(
         "pgbus_queue_due",
         "Delayed jobs in the queue that are due but not ready yet. Workers make them ready within a second.",
-        QUEUE,
+        QUEUE_LABEL,
         bounded=True,
         value=lambda delays: delays.due,
     ),
@@ -102,11 +110,11 @@ NO_DELAYS: Final = Delays(due=Count(0), retrying=Count(0))
 
 def read_queues(readings: Readings) -> None:
     """Read the metrics of the first `MAX_SERIES` queues, in name order."""
-    listed = read_once(queue_stats.queues)
+    queues = read_once(queue_stats.queues)
     delays = read_once(queue_stats.delays)
-    for queue in readings.first(listed):
-        readings.set_each(OF_QUEUES, queue, queue.name)
-        readings.set_each(OF_DELAYS, delays.get(queue.name, NO_DELAYS), queue.name)
+    for queue in readings.first(queues):
+        readings.set_each(QUEUE_METRICS, queue, queue.name)
+        readings.set_each(DELAY_METRICS, delays.get(queue.name, NO_DELAYS), queue.name)
 
 
 # --- Metrics for finished jobs ------------------------------------------------------------------------------
@@ -131,31 +139,31 @@ def read_archive(readings: Readings) -> None:
 
 # --- Metrics for worker processes and the queues they serve -------------------------------------------------
 
-HEALTH: Final = ("health",)
+HEALTH_LABEL: Final = ("health",)
 
 WORKERS: Final = Metric(
     "pgbus_workers",
     "Worker processes by health: beating (healthy), deaf (polling only), draining (shutting down) or silent "
     "(no heartbeat for one lease; reported for an hour).",
-    HEALTH,
+    HEALTH_LABEL,
     value=len,
 )
-BY_HEALTH: Final = (
+METRICS_BY_HEALTH: Final = (
     WORKERS,
     Metric(
         "pgbus_worker_threads",
         "Jobs that the worker processes can run at once.",
-        HEALTH,
+        HEALTH_LABEL,
         value=lambda workers: sum(worker.capacity for worker in workers),
     ),
     Metric(
         "pgbus_worker_busy_threads",
         "Jobs that the worker processes were running at their last heartbeat.",
-        HEALTH,
+        HEALTH_LABEL,
         value=lambda workers: sum(worker.running for worker in workers),
     ),
 )
-OF_RESPONSIVE: Final = (
+RESPONSIVE_WORKER_METRICS: Final = (
     Metric(
         "pgbus_worker_superseded_runs",
         "Jobs that are still running on responsive workers although they have lost their lease.",
@@ -172,75 +180,77 @@ OF_RESPONSIVE: Final = (
         value=lambda workers: any(worker.dispatcher for worker in workers),
     ),
 )
-SERVING: Final = Metric("pgbus_queue_workers", "Worker processes that currently serve the queue.", ("queue",))
+SERVING: Final = Metric("pgbus_queue_workers", "Worker processes that currently serve the queue.", QUEUE_LABEL)
 
 
 def read_workers(readings: Readings) -> None:
     """Read the metrics of the workers, and count the workers of each queue."""
     workers = worker_stats.workers()
     for health in Health:
-        readings.set_each(BY_HEALTH, [worker for worker in workers if worker.health is health], health.value)
-    readings.set_each(OF_RESPONSIVE, [worker for worker in workers if worker.health is not Health.SILENT])
-    alike = _grouped_by_queues(workers)
+        workers_with_health = [worker for worker in workers if worker.health is health]
+        readings.set_each(METRICS_BY_HEALTH, workers_with_health, health.value)
+
+    responsive_workers = [worker for worker in workers if worker.health is not Health.SILENT]
+    readings.set_each(RESPONSIVE_WORKER_METRICS, responsive_workers)
+
+    # Workers with the same `--queues` serve the same queues, so it is enough to match the names against one of them.
+    groups = _grouped_by_queues_option(workers)
     for queue in readings.first(queue_stats.names()):
-        readings.set(SERVING, sum(number for representative, number in alike if representative.serves(queue)), queue)
+        serving_workers = sum(len(group) for group in groups if group[0].serves(queue))
+        readings.set(SERVING, serving_workers, queue)
 
 
-def _grouped_by_queues(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
-    """
-    Group the active workers by their `--queues` value, and return (one worker, group size) for each group.
-
-    The caller then matches each distinct value against the queue names once, instead of once per worker.
-    """
-    found: dict[str, list[WorkerStats]] = {}
+def _grouped_by_queues_option(workers: list[WorkerStats]) -> list[list[WorkerStats]]:
+    """Group the workers that take jobs by their `--queues` value."""
+    groups: dict[str, list[WorkerStats]] = {}
     for worker in workers:
         if worker.takes_jobs:
-            found.setdefault(worker.queues, []).append(worker)
-    return [(those[0], len(those)) for those in found.values()]
+            groups.setdefault(worker.queues, []).append(worker)
+    return list(groups.values())
 
 
 # --- Metrics for the pgbus tables, and for old transactions that block vacuum -------------------------------
 
-TABLE: Final = ("table",)
+TABLE_LABEL: Final = ("table",)
 
 DEAD_ROWS: Final = Metric(
     "pgbus_table_dead_tuples",
     "Dead rows of a table that vacuum has not removed yet.",
-    TABLE,
+    TABLE_LABEL,
     value=lambda table: table.dead,
 )
-OF_TABLES: Final = (
+TABLE_METRICS: Final = (
     Metric(
         "pgbus_table_live_tuples",
         "Live rows in the table, according to PostgreSQL's statistics.",
-        TABLE,
+        TABLE_LABEL,
         value=lambda table: table.live,
     ),
     DEAD_ROWS,
     Metric(
         "pgbus_table_size_bytes",
         "Size of the table, including indexes. For streams, see pgbus_stream_size_bytes.",
-        TABLE,
+        TABLE_LABEL,
         value=lambda table: table.size,
     ),
     Metric(
         "pgbus_table_last_vacuum_age_seconds",
         "Time since the table's last manual or automatic vacuum. Omitted if it was never vacuumed.",
-        TABLE,
+        TABLE_LABEL,
         value=lambda table: table.vacuumed,
     ),
 )
-OF_TRANSACTIONS: Final = (
+TRANSACTION_METRICS: Final = (
     Metric(
         "pgbus_oldest_transaction_age_seconds",
         "Age of the oldest open transaction in this database, including prepared transactions.",
-        value=lambda found: found.oldest,
+        value=lambda transactions: transactions.oldest,
     ),
     Metric(
         "pgbus_vacuum_held_back_transactions",
         "Age, in transactions, of the oldest snapshot held by a session, prepared transaction or replication slot. "
         "Vacuum cannot remove rows that were deleted since then.",
-        value=lambda found: found.held_back,
+        value=lambda transactions: transactions.held_back,
     ),
 )
 
@@ -250,28 +260,28 @@ def read_database(readings: Readings) -> None:
     names = [model._meta.db_table for model in apps.get_app_config("pgbus").get_models()]
     tables, transactions = postgres_stats.tables_and_transactions(names)
     for table in tables:
-        readings.set_each(OF_TABLES, table, table.name)
-    readings.set_each(OF_TRANSACTIONS, transactions)
+        readings.set_each(TABLE_METRICS, table, table.name)
+    readings.set_each(TRANSACTION_METRICS, transactions)
 
 
 SECTIONS: Final = (
     Section(
         name="queues",
         title="Queues",
-        metrics=OF_QUEUES + OF_DELAYS,
+        metrics=QUEUE_METRICS + DELAY_METRICS,
         read=read_queues,
     ),
     Section(name="archive", title="Finished jobs", metrics=(RECENTLY_DISCARDED,), read=read_archive),
     Section(
         name="workers",
         title="Workers",
-        metrics=(*BY_HEALTH, *OF_RESPONSIVE, SERVING),
+        metrics=(*METRICS_BY_HEALTH, *RESPONSIVE_WORKER_METRICS, SERVING),
         read=read_workers,
     ),
     Section(
         name="database",
         title="Tables and transactions",
-        metrics=OF_TABLES + OF_TRANSACTIONS,
+        metrics=TABLE_METRICS + TRANSACTION_METRICS,
         read=read_database,
     ),
 )

@@ -13,7 +13,7 @@ from itertools import accumulate
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import choose_encoder
-from prometheus_client.metrics_core import Metric as Exposed
+from prometheus_client.metrics_core import Metric as PrometheusFamily
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
@@ -26,13 +26,13 @@ UNITS = ("seconds", "bytes")
 class PgbusCollector(Collector):
     """A Prometheus collector. It reads all metrics from the database, so scraping a single process is enough."""
 
-    def describe(self) -> Iterator[Exposed]:
+    def describe(self) -> Iterator[PrometheusFamily]:
         """Yield the metric definitions without values, so that registering the collector makes no queries."""
-        yield from map(_exposed, declared())
+        yield from map(_to_prometheus, declared())
 
-    def collect(self) -> Iterator[Exposed]:
+    def collect(self) -> Iterator[PrometheusFamily]:
         """Query the database and yield the current metrics."""
-        yield from map(_exposed, scrape())
+        yield from map(_to_prometheus, scrape())
 
 
 def exposition(accept: str) -> tuple[bytes, str]:
@@ -43,14 +43,14 @@ def exposition(accept: str) -> tuple[bytes, str]:
     return encode(registry), content_type
 
 
-def _exposed(family: Family) -> Exposed:
+def _to_prometheus(family: Family) -> PrometheusFamily:
     metric = family.metric
-    unit = next((unit for unit in UNITS if metric.name.endswith(f"_{unit}")), "")
+    unit = _unit_of(metric.name)
     match metric.kind:
         case MetricKind.HISTOGRAM:
             histogram = HistogramMetricFamily(metric.name, metric.help, labels=metric.labels, unit=unit)
-            for labels, found in family.histograms():
-                histogram.add_metric(labels, _buckets(found), found.sum)
+            for labels, sample in family.histograms():
+                histogram.add_metric(labels, _buckets(sample), sample.sum)
             return histogram
         case MetricKind.COUNTER:
             counter = CounterMetricFamily(metric.name, metric.help, labels=metric.labels)
@@ -62,6 +62,13 @@ def _exposed(family: Family) -> Exposed:
             for labels, value in family.numbers():
                 gauge.add_metric(labels, value)
             return gauge
+
+
+def _unit_of(metric_name: str) -> str:
+    for unit in UNITS:
+        if metric_name.endswith(f"_{unit}"):
+            return unit
+    return ""
 
 
 def _buckets(histogram: Histogram) -> list[tuple[str, float]]:

@@ -65,7 +65,7 @@ def test_the_queues_page_shows_when_a_timed_pause_ends(admin_client):
 
 
 def test_mcp_shows_when_a_timed_pause_ends():
-    tools = pytest.importorskip("django_pgbus.observability.mcp.tools.health")
+    tools = pytest.importorskip("django_pgbus.observability.mcp.tools.queues")
     pause_queue("mail", until=timedelta(hours=1))
     queue = tools.pgbus_queue("mail")
     assert (queue.state, queue.paused_until - queue.paused_at) == ("paused", timedelta(hours=1))

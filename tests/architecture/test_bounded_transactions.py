@@ -20,7 +20,14 @@ ATOMIC = {"django.db.transaction.atomic", "django.db.transaction.Atomic"}
 
 # This code serves requests, commands and tests. docs/guarantees.md promises no bound for those.
 OUTSIDE_WORKERS = (
-    *("actions/", "admin/", "reporting/", "observability/mcp/", "observability/views.py", "contrib/celery/display.py"),
+    *(
+        "actions/",
+        "admin/",
+        "reporting/",
+        "observability/mcp/",
+        "observability/readiness.py",
+        "contrib/celery/display.py",
+    ),
     *("migrations/", "postgres/schema_changes.py", "contrib/celery/data_migrations.py"),
     "testing/",
 )
@@ -39,7 +46,7 @@ UNBOUNDED = [
     "postgres/cleanup.py: savepoint_per_query.guard",
     "releases/first_names.py: load",
     "streams/appending.py: _insert_with_retries",
-    "observability/metrics.py: ScrapeSnapshot.part",
+    "observability/snapshot.py: ScrapeSnapshot.part",
     # Only a request to the admin calls this.
     "tasks/reruns.py: one_request_at_a_time",
     # This rolls back the blocks that a job has left open, and begins none.

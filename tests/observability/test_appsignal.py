@@ -147,7 +147,7 @@ def test_runs_are_reported_with_their_rate(minute: Minute) -> None:
     state = appsignal.probe(None)
     a_row(task="shop.pay", number=2)
     a_row(task="shop.pay", superseded=1)
-    appsignal.probe(replace(state, at=state.at - 60))
+    appsignal.probe(replace(state, sent_at=state.sent_at - 60))
     expected = {
         ("pgbus_runs", "shop.pay", "default", "succeeded"): 2,
         ("pgbus_runs", "shop.pay", "default", "superseded"): 1,
@@ -176,7 +176,7 @@ def test_of_two_processes_one_sends(minute: Minute, things: dict[str, int]) -> N
     first, second = appsignal.probe(first), appsignal.probe(second)
     assert minute.counters == {("pgbus_things", "a"): 3}
     assert Election.objects.get().worker == second.id
-    assert first.counted is None, "what others sent meanwhile is not sent again"
+    assert first.totals is None, "what others sent meanwhile is not sent again"
 
 
 def test_a_failed_section_is_not_reported_as_zero(minute: Minute, monkeypatch: pytest.MonkeyPatch) -> None:

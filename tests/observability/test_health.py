@@ -13,7 +13,7 @@ from django.test import AsyncClient, Client
 from django.urls import reverse
 
 from django_pgbus.models import Worker
-from django_pgbus.observability import views
+from django_pgbus.observability import readiness
 from django_pgbus.postgres import Statement
 from tests.admin.conftest import Login
 from tests.support.factories import WorkerFactory
@@ -112,13 +112,13 @@ def test_the_session_is_not_loaded_while_the_database_is_unreachable(
     login: Login, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client = login("view_worker")
-    monkeypatch.setattr(views, "SERVER", Statement(sql="SELECT no_such_column"))
+    monkeypatch.setattr(readiness, "SERVER", Statement(sql="SELECT no_such_column"))
     assert told(client) == (503, {"ok": False})
 
 
 @pytest.mark.django_db
 def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(views, "SERVER", Statement(sql="SELECT true AS standby"))
+    monkeypatch.setattr(readiness, "SERVER", Statement(sql="SELECT true AS standby"))
     status, body = told(monitor)
     assert (status, body["reasons"]) == (503, ["database is a standby"])
 
@@ -126,7 +126,7 @@ def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch
 @IN_TRANSACTIONS
 def test_a_database_that_hangs_is_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     with sessions() as other, monkeypatch.context() as patch:
-        patch.setattr(views, "STATEMENT_TIMEOUT_MS", 50)
+        patch.setattr(readiness, "STATEMENT_TIMEOUT_MS", 50)
         other.open()
         other.sql("LOCK TABLE pgbus_workers IN ACCESS EXCLUSIVE MODE")
         assert told(Client()) == (503, {"ok": False})

@@ -11,7 +11,7 @@ import pytest
 from django.db import connection, connections, transaction
 from psycopg.pq import TransactionStatus
 
-from django_pgbus.observability.metrics import open_snapshot
+from django_pgbus.observability.snapshot import open_snapshot
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.idle_transactions import bounded

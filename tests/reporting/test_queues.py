@@ -7,7 +7,7 @@ import pytest
 from django.core.management import call_command
 from django.urls import reverse
 
-from django_pgbus.observability.mcp.tools.health import QUEUE_STATES, pgbus_queue
+from django_pgbus.observability.mcp.tools.queues import QUEUE_STATES, pgbus_queue
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle

@@ -28,12 +28,13 @@ REQUIRED_MAJOR_VERSION: Final = 2
 def require() -> None:
     """Raise ImproperlyConfigured unless the supported major version of the `mcp` package is installed."""
     try:
-        found = version("mcp")
+        installed_version = version("mcp")
     except PackageNotFoundError:
-        found = ""
-    if found.partition(".")[0] != str(REQUIRED_MAJOR_VERSION):
-        has = f"mcp {found} is installed" if found else "it is not installed"
+        installed_version = ""
+    major_version = installed_version.partition(".")[0]
+    if major_version != str(REQUIRED_MAJOR_VERSION):
+        problem = f"mcp {installed_version} is installed" if installed_version else "it is not installed"
         raise ImproperlyConfigured(
-            f"The MCP server needs the package mcp, version {REQUIRED_MAJOR_VERSION}; {has}. "
+            f"The MCP server needs the package mcp, version {REQUIRED_MAJOR_VERSION}; {problem}. "
             'Run: pip install "django-pgbus[mcp]"'
         )

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Callable, MutableMapping
+from dataclasses import dataclass, field
 from io import BytesIO
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -45,29 +46,40 @@ Application = Callable[[Any, Any, Any], Awaitable[None]]  # Each framework has i
 logging.getLogger("mcp.server.streamable_http_manager").setLevel(logging.WARNING)
 
 CHALLENGE: Final = 'Bearer realm="pgbus"'
-Refusal = tuple[int, str, dict[str, str]]
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """The HTTP response that rejects a request."""
+
+    status: int
+    text: str
+    headers: dict[str, str] = field(default_factory=dict)
 
 
 def with_mcp(application: Application, path: str = "/pgbus/mcp") -> Application:
     """Return an ASGI application that serves MCP at `path` and passes all other requests to `application`."""
-    at = "/" + path.strip("/")
+    mcp_path = "/" + path.strip("/")
 
-    async def both(scope: Scope, receive: Receive, send: Send) -> None:
-        if (
-            scope["type"] == "http"
-            and scope.get("path", "").removeprefix(scope.get("root_path") or "").rstrip("/") == at
-        ):
+    async def route(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http" and _path_in_application(scope) == mcp_path:
             await mcp_application(scope, receive, send)
         else:
             await application(scope, receive, send)
 
-    return both
+    return route
+
+
+def _path_in_application(scope: Scope) -> str:
+    """Return the request's path without a trailing slash, and without the prefix at which the application is mounted."""
+    path: str = scope.get("path", "")
+    return path.removeprefix(scope.get("root_path") or "").rstrip("/")
 
 
 async def mcp_application(scope: Scope, receive: Receive, send: Send) -> None:
     """Handle one MCP request as an ASGI application, regardless of its path."""
     if refusal := _refusal(scope):
-        await _answer(send, *refusal)
+        await _send_refusal(send, refusal)
         return
     manager = StreamableHTTPSessionManager(app=build(), stateless=True, json_response=True)
     async with manager.run():
@@ -75,26 +87,26 @@ async def mcp_application(scope: Scope, receive: Receive, send: Send) -> None:
 
 
 def _refusal(scope: Scope) -> Refusal | None:
-    """Return the status, body and headers with which to reject a request, or None if the request is allowed."""
-    token = get_settings().MCP_TOKEN
-    if token is None:
-        return 404, "Not found", {}
+    """Return the response with which to reject a request, or None if the request is allowed."""
+    expected_token = get_settings().MCP_TOKEN
+    if expected_token is None:  # The endpoint is disabled.
+        return Refusal(404, "Not found")
     request = ASGIRequest(scope, BytesIO())
     try:
         host = request.get_host()
     except SuspiciousOperation:
-        return 400, "The request's host is not in ALLOWED_HOSTS.", {}
+        return Refusal(400, "The request's host is not in ALLOWED_HOSTS.")
     origin = request.headers.get("Origin")
     if origin is not None and origin != f"{request.scheme}://{host}" and not _is_trusted(origin):
-        return 403, "Cross-origin requests are allowed only from CSRF_TRUSTED_ORIGINS.", {}
-    given = bearer(request)
-    if given is None:
-        return 401, "A bearer token is required.", {"WWW-Authenticate": CHALLENGE}
-    if not is_token(given, token):
-        return 401, "Invalid bearer token.", {"WWW-Authenticate": f'{CHALLENGE}, error="invalid_token"'}
+        return Refusal(403, "Cross-origin requests are allowed only from CSRF_TRUSTED_ORIGINS.")
+    token = bearer(request)
+    if token is None:
+        return Refusal(401, "A bearer token is required.", {"WWW-Authenticate": CHALLENGE})
+    if not is_token(token, expected_token):
+        return Refusal(401, "Invalid bearer token.", {"WWW-Authenticate": f'{CHALLENGE}, error="invalid_token"'})
     # Allow only POST. In MCP, a GET opens a stream of server-sent events, and this server never sends any.
     if request.method != "POST":
-        return 405, "Method not allowed. Use POST.", {"Allow": "POST"}
+        return Refusal(405, "Method not allowed. Use POST.", {"Allow": "POST"})
     return None
 
 
@@ -103,19 +115,19 @@ def _is_trusted(origin: str) -> bool:
     if origin in settings.CSRF_TRUSTED_ORIGINS and "*" not in origin:
         return True
     try:
-        given = urlsplit(origin)
+        origin_url = urlsplit(origin)
     except ValueError:
         return False
     wildcards = (urlsplit(trusted) for trusted in settings.CSRF_TRUSTED_ORIGINS if "*" in trusted)
     return any(
-        given.scheme == wildcard.scheme and is_same_domain(given.netloc, wildcard.netloc.lstrip("*"))
+        origin_url.scheme == wildcard.scheme and is_same_domain(origin_url.netloc, wildcard.netloc.lstrip("*"))
         for wildcard in wildcards
     )
 
 
-async def _answer(send: Send, status: int, text: str, headers: dict[str, str]) -> None:
-    body = text.encode()
-    named = {"Content-Type": "text/plain; charset=utf-8", "Content-Length": str(len(body)), **headers}
-    pairs = [(name.lower().encode(), value.encode()) for name, value in named.items()]
-    await send({"type": "http.response.start", "status": status, "headers": pairs})
+async def _send_refusal(send: Send, refusal: Refusal) -> None:
+    body = refusal.text.encode()
+    headers = {"Content-Type": "text/plain; charset=utf-8", "Content-Length": str(len(body)), **refusal.headers}
+    asgi_headers = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
+    await send({"type": "http.response.start", "status": refusal.status, "headers": asgi_headers})
     await send({"type": "http.response.body", "body": body})

@@ -37,10 +37,10 @@ def name(text: str) -> str:
     return safe_text(text, MAX_NAME_CHARACTERS)
 
 
-def safe_text(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
-    """Return `text` as a string that is valid UTF-8, truncated with a notice if it exceeds `most` characters."""
-    if len(text) > most:
-        text = f"{text[:most]}… (truncated; {len(text):,} characters in total)"
+def safe_text(text: str, max_characters: int = MAX_TEXT_CHARACTERS) -> str:
+    """Return `text` as a string that is valid UTF-8, truncated with a notice if it exceeds `max_characters`."""
+    if len(text) > max_characters:
+        text = f"{text[:max_characters]}… (truncated; {len(text):,} characters in total)"
     return text.encode("utf-8", "backslashreplace").decode("utf-8")
 
 

@@ -14,6 +14,7 @@ from django_pgbus.tasks.results import parsed_id
 T = TypeVar("T")
 
 MAX_ROWS: Final = 100
+MAX_ID: Final = 2**63 - 1  # PostgreSQL's largest bigint
 MAX_INPUT_CHARACTERS: Final = 1_000
 
 
@@ -43,22 +44,24 @@ IncludePayload = Annotated[
 ]
 
 
-def known_id(given: Any, what: str = "job id") -> int:
+def known_id(argument: Any, what: str = "job id") -> int:
     """Return an id as an integer, or raise `Refused` if it is invalid. `what` names the argument in the error."""
-    id = parsed_id(given)
+    id = parsed_id(argument)
     if id is None:
         raise Refused(f"Invalid {what}: expected a positive integer, such as 42.")
     return id
 
 
-def before_of(given: Any) -> int:
+def before_of(before: Any) -> int:
     """Return the exclusive upper limit of the ids on a page, given the `before` argument."""
-    return 2**63 - 1 if given is None else known_id(given, "`before` (pass `next` from the previous response)")
+    if before is None:  # This is the first page.
+        return MAX_ID
+    return known_id(before, "`before` (pass `next` from the previous response)")
 
 
-def parsed(parse: Callable[[str], T], given: str, refusal: str) -> T:
+def parsed(parse: Callable[[str], T], argument: str, refusal: str) -> T:
     """Return what `parse` makes of an argument, or raise `Refused`. Its own error would repeat the client's value."""
     try:
-        return parse(given)
+        return parse(argument)
     except ValueError:
         raise Refused(refusal) from None

@@ -35,7 +35,8 @@ def document(contents: Contents, stored: str, *, show: bool) -> str:
     """Return the masked payload as JSON or, unless `show` is true, only the size of the `stored` payload."""
     if show:
         return formatting.safe_text(as_json(contents.document))
-    return f"{REDACTED} {len(stored.encode('utf-8', 'surrogatepass')):,} bytes"
+    size = len(stored.encode("utf-8", "surrogatepass"))
+    return f"{REDACTED} {size:,} bytes"
 
 
 def text(masked: str, *, show: bool) -> str:

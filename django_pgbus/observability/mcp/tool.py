@@ -16,6 +16,8 @@ from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError, create
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.signatures import read_signature
 
+REQUIRED: Final = ...  # pydantic's default for a field that has none
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tool:
@@ -31,18 +33,18 @@ class Tool:
     def of(cls, function: Callable[..., Any]) -> Tool:
         """Create a tool from a function. The function's docstring becomes the tool's description."""
         hints = get_type_hints(function, include_extras=True)
-        output_adapter = hints.pop("return")
+        return_type = hints.pop("return")
         parameters = read_signature(function).parameters
-        given: dict[str, Any] = {
-            name: (hint, ... if parameters[name].default is inspect.Parameter.empty else parameters[name].default)
-            for name, hint in hints.items()
-        }
+        fields: dict[str, Any] = {}
+        for name, hint in hints.items():
+            default = parameters[name].default
+            fields[name] = (hint, REQUIRED if default is inspect.Parameter.empty else default)
         return cls(
             name=function.__name__,
-            description="\n\n".join(" ".join(part.split()) for part in (function.__doc__ or "").split("\n\n")).strip(),
+            description=_unwrapped(function.__doc__ or ""),
             function=function,
-            input_model=create_model(function.__name__, __config__=ConfigDict(extra="forbid", strict=True), **given),
-            output_adapter=TypeAdapter(output_adapter),
+            input_model=create_model(function.__name__, __config__=ConfigDict(extra="forbid", strict=True), **fields),
+            output_adapter=TypeAdapter(return_type),
         )
 
     @property
@@ -56,30 +58,43 @@ class Tool:
         schema: dict[str, Any] = with_released_names(self.output_adapter.json_schema(mode="serialization"))
         return schema
 
-    def arguments(self, given: Any) -> dict[str, Any]:
+    def arguments(self, raw_arguments: Any) -> dict[str, Any]:
         """Validate the client's arguments and return them as keyword arguments. Raise `Refused` if they are invalid."""
         try:
-            checked = self.input_model.model_validate(given)
+            model = self.input_model.model_validate(raw_arguments)
         except ValidationError as error:
-            raise Refused(self._what_is_wrong(error)) from None
-        return {name: getattr(checked, name) for name in self.input_model.model_fields}
+            raise Refused(self._describe_problems(error)) from None
+        return {name: getattr(model, name) for name in self.input_model.model_fields}
 
     def call(self, arguments: dict[str, Any]) -> dict[str, Any]:
         """Call the tool's function and return its result as JSON-compatible data."""
-        answered: dict[str, Any] = self.output_adapter.dump_python(self.function(**arguments), mode="json")
-        return answered
+        result = self.function(**arguments)
+        data: dict[str, Any] = self.output_adapter.dump_python(result, mode="json")
+        return data
 
-    def _what_is_wrong(self, error: ValidationError) -> str:
-        found: dict[str, str] = {}
+    def _describe_problems(self, error: ValidationError) -> str:
+        """Return a sentence for each invalid argument, such as `limit: input should be a valid integer`."""
+        parameters = self.input_model.model_fields
+        messages: dict[str, str] = {}
         for problem in error.errors(include_url=False, include_input=False, include_context=False):
-            name = str(problem["loc"][0]) if problem["loc"] else ""
-            known = name in self.input_model.model_fields
-            text = problem["msg"].removeprefix("Value error, ")
+            name = str(problem["loc"][0]) if problem["loc"] else ""  # "loc" is the path to the invalid value.
+            if name not in parameters:
+                name = "an argument"  # An unknown name is the client's own text, which an error never repeats.
+
             if problem["type"] == "extra_forbidden":
-                takes = ", ".join(self.input_model.model_fields) or "no arguments"
-                text = f"there is no such argument; {self.name} takes {takes}"
-            found.setdefault(name if known else "an argument", text[:1].lower() + text[1:])
-        return " ".join(f"{name}: {text}." for name, text in found.items())
+                parameter_list = ", ".join(parameters) or "no arguments"
+                message = f"there is no such argument; {self.name} takes {parameter_list}"
+            else:
+                message = problem["msg"].removeprefix("Value error, ")
+            # An argument such as `int | str` has a problem for each of its types. Report only the first.
+            messages.setdefault(name, message[:1].lower() + message[1:])
+        return " ".join(f"{name}: {message}." for name, message in messages.items())
+
+
+def _unwrapped(docstring: str) -> str:
+    """Put each paragraph on one line."""
+    paragraphs = [" ".join(paragraph.split()) for paragraph in docstring.split("\n\n")]
+    return "\n\n".join(paragraphs).strip()
 
 
 # --- Keep the released names of the types in the tools' output schemas --------------------------------------

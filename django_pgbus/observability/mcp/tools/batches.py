@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Annotated, Final
+from typing import Annotated
 
 from pydantic import Field
 
@@ -13,8 +13,6 @@ from django_pgbus.batches.stats import BatchStats, BatchSummary, Places
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
-
-_MAX_BIGINT: Final = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,32 +56,32 @@ def pgbus_batches(
 
 
 def _page(before: int, limit: int) -> Batches:
-    found = stats.newest(before, limit + 1)  # The extra row shows whether there is another page.
-    page = found[:limit]
+    summaries = stats.newest(before, limit + 1)  # The extra row shows whether there is another page.
+    page = summaries[:limit]
     progress = stats.progress_by_id(batch.id for batch in page)
     return Batches(
         # A batch that was deleted between the two statements has no progress.
-        batches=[_batch(batch, progress[batch.id], places=None) for batch in page if batch.id in progress],
-        next=page[-1].id if len(found) > limit else None,
+        batches=[_batch_info(batch, progress[batch.id], places=None) for batch in page if batch.id in progress],
+        next=page[-1].id if len(summaries) > limit else None,
     )
 
 
 def _one_batch(id: int) -> BatchInfo:
     # If the batch exists, it is the newest one before the next id.
-    found = stats.newest(before=min(id + 1, _MAX_BIGINT), most=1)
-    progress = stats.progress_by_id(batch.id for batch in found if batch.id == id)
+    summaries = stats.newest(before=min(id + 1, inputs.MAX_ID), most=1)
+    progress = stats.progress_by_id(batch.id for batch in summaries if batch.id == id)
     if id not in progress:
         raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
-    return _batch(found[0], progress[id], places=stats.member_counts(id))
+    return _batch_info(summaries[0], progress[id], places=stats.member_counts(id))
 
 
-def _batch(opened: BatchSummary, progress: BatchStats, places: Places | None) -> BatchInfo:
+def _batch_info(summary: BatchSummary, progress: BatchStats, places: Places | None) -> BatchInfo:
     return BatchInfo(
-        id=opened.id,
-        description=formatting.name(opened.description),
-        opened_at=formatting.known_utc(opened.created_at),
-        finished_at=formatting.utc(opened.finished_at),
-        key=formatting.name(opened.key),
+        id=summary.id,
+        description=formatting.name(summary.description),
+        opened_at=formatting.known_utc(summary.created_at),
+        finished_at=formatting.utc(summary.finished_at),
+        key=formatting.name(summary.key),
         total=progress.total,
         succeeded=progress.succeeded,
         failed=progress.failed,

@@ -13,7 +13,7 @@ from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.reporting import breakers, errors
 from django_pgbus.reporting.search import JobFilter, parse_time
 
-Exact = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
+QueueName = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
 ExceptionClass = Annotated[inputs.Text, Field(description="Only this exception: its dotted path or its class name.")]
 FailureTime = Annotated[
     inputs.Text, Field(description="A limit on when jobs last failed: '30m', '1h' or '7d' ago, or an ISO 8601 time.")
@@ -69,7 +69,7 @@ class ErrorGroupList:
 def pgbus_errors(
     *,
     task: inputs.Task = "",
-    queue: Exact = "",
+    queue: QueueName = "",
     exception: ExceptionClass = "",
     state: GroupedState = None,
     since: FailureTime = "",
@@ -99,34 +99,35 @@ def pgbus_errors(
             "Invalid filter: `since` and `until` take '30m', '1h', '7d' or an ISO 8601 time, `since` must not be after "
             "`until`, and `cursor` must come from the previous response."
         ) from None
-    found = errors.error_groups(filter, cursor=cursor, limit=limit)
+    show_message = payloads.may_show(include_payload)
+    report = errors.error_groups(filter, cursor=cursor, limit=limit)
+    is_first_page = not cursor
+    open_breakers = breakers.failing(filter).listed if is_first_page else ()
     return ErrorGroupList(
-        groups=[_info(group, show_message=payloads.may_show(include_payload)) for group in found.groups],
+        groups=[_group_info(group, show_message=show_message) for group in report.groups],
         breakers=[
             OpenBreakerInfo(
                 key=formatting.name(breaker.label),
                 task=formatting.name(breaker.task),
                 exception=formatting.name(breaker.exception),
-                message=(
-                    formatting.safe_text(breaker.message) if payloads.may_show(include_payload) else payloads.REDACTED
-                ),
+                message=formatting.safe_text(breaker.message) if show_message else payloads.REDACTED,
                 opened_at=formatting.known_utc(breaker.opened_at),
                 job=breaker.job,
             )
-            for breaker in (() if cursor else breakers.failing(filter).listed)
+            for breaker in open_breakers
         ],
-        total=found.total,
-        dead=found.dead,
-        retrying=found.retrying,
-        complete=found.complete,
-        scanned=found.scanned,
-        covered_to=formatting.utc(found.covered_to),
-        cursor=found.cursor,
+        total=report.total,
+        dead=report.dead,
+        retrying=report.retrying,
+        complete=report.complete,
+        scanned=report.scanned,
+        covered_to=formatting.utc(report.covered_to),
+        cursor=report.cursor,
         redacted=payloads.why_redacted(include_payload),
     )
 
 
-def _info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupInfo:
+def _group_info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupInfo:
     return ErrorGroupInfo(
         id=group.id,
         state=group.state,

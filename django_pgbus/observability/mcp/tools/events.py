@@ -21,7 +21,8 @@ from django_pgbus.reporting.masking import as_json
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]
-LISTS: Final[dict[str, Callable[[str, int], list[Copy]]]] = {
+# Each function takes a search text and a limit, and lists the jobs that deliver events.
+COPY_READERS: Final[dict[str, Callable[[str, int], list[Copy]]]] = {
     "pending": stats.pending,
     "dead": stats.dead,
     "processed": stats.processed,
@@ -121,17 +122,17 @@ def pgbus_events(
     limit: inputs.Limit = 50,
 ) -> Events:
     """List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler."""
-    situation = job_status.read_snapshot()
+    snapshot = job_status.read_snapshot()
     return Events(
         counts=stats.counts(),
-        copies=[_copy(copy, situation) for copy in LISTS[where](text, limit)],
+        copies=[_event_copy(copy, snapshot) for copy in COPY_READERS[where](text, limit)],
         subscriptions=[
             SubscriptionInfo(
                 pattern=formatting.name(subscription.pattern),
                 handler=formatting.name(subscription.handler),
                 queue=formatting.name(subscription.queue),
                 idempotent=subscription.idempotent,
-                served=bool(worker_stats.serving(subscription.queue, situation.workers)),
+                served=bool(worker_stats.serving(subscription.queue, snapshot.workers)),
             )
             for subscription in stats.subscriptions(text, MAX_SUBSCRIPTIONS)
         ],
@@ -152,40 +153,47 @@ def pgbus_event(
     include_payload: inputs.IncludePayload = False,
 ) -> EventInfo:
     """Describe one event: each handler's job, the idempotency claims and the payload (redacted by default)."""
-    if (event := stats.find_id(id)) is None:
+    event_id = stats.find_id(id)
+    if event_id is None:
         raise Refused("Invalid event id: expected a UUID, or the string with which a stored event was published.")
-    copies = stats.copies(event)
+    copies = stats.copies(event_id)
     if not copies:
         raise Refused(
             "There are no jobs for this event id. Either no handler was subscribed to the event's topic, or "
             "its jobs have finished and were deleted."
         )
-    situation = job_status.read_snapshot()
-    show = payloads.may_show(include_payload)
+    snapshot = job_status.read_snapshot()
+    show_payload = payloads.may_show(include_payload)
     published = published_event(copies)
     return EventInfo(
-        event_id=event,
+        event_id=event_id,
         external_id=published.external_id and formatting.safe_text(published.external_id),
         topic=formatting.name(copies[0].topic or ""),
         published_at=formatting.known_utc(copies[0].enqueued_at),
-        copies=[_copy(copy, situation) for copy in copies],
+        copies=[_event_copy(copy, snapshot) for copy in copies],
         claims=[
             ClaimInfo(
                 handler=formatting.name(claim.handler),
                 job=claim.message_id,
-                state="completed" if claim.completed_at else "silent" if claim.silent else "running",
+                state=_claim_state(claim),
                 until=formatting.utc(claim.leased_until),
             )
-            for claim in stats.claims_of(event)
+            for claim in stats.claims_of(event_id)
         ],
-        payload=formatting.safe_text(as_json(published.document)) if show else payloads.REDACTED,
+        payload=formatting.safe_text(as_json(published.document)) if show_payload else payloads.REDACTED,
         redaction=payloads.why_redacted(include_payload),
     )
 
 
-def _copy(copy: Copy, situation: SystemSnapshot) -> EventCopy:
+def _claim_state(claim: stats.ClaimStats) -> str:
+    if claim.completed_at:
+        return "completed"
+    return "silent" if claim.silent else "running"
+
+
+def _event_copy(copy: Copy, snapshot: SystemSnapshot) -> EventCopy:
     """Convert the job that delivers an event to one handler to its MCP response."""
-    status = job_status.describe_job(copy, situation)
+    status = job_status.describe_job(copy, snapshot)
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
@@ -196,7 +204,7 @@ def _copy(copy: Copy, situation: SystemSnapshot) -> EventCopy:
         standing=str(status.state),
         reason=formatting.safe_text(str(status.reason)),
         attempts=copy.attempts,
-        worker=formatting.name(situation.worker_of(copy)),
+        worker=formatting.name(snapshot.worker_of(copy)),
         published_at=formatting.known_utc(copy.enqueued_at),
         due_at=formatting.utc(copy.due_at),
         ended_at=formatting.utc(copy.ended_at),

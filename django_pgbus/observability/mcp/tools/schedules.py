@@ -81,24 +81,29 @@ def pgbus_schedules(
     A failing schedule could not enqueue its job, or its last finished job is a dead letter. A removed one is no longer in
     the code of any running worker. For the outcome of the last job, pass `last_job_id` to pgbus_job.
     """
-    found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
+    # The extra row shows whether there is another page.
+    schedules = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
+    page = schedules[:limit]
+    show_payload = payloads.may_show(include_payload)
     return Schedules(
-        schedules=[_schedule(schedule, show_payload=payloads.may_show(include_payload)) for schedule in found[:limit]],
-        next=found[limit - 1].id if len(found) > limit else None,
+        schedules=[_schedule(schedule, show_payload=show_payload) for schedule in page],
+        next=page[-1].id if len(schedules) > limit else None,
         redacted=payloads.why_redacted(include_payload),
     )
 
 
-def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
+def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
     """Convert a schedule to its MCP response. Its arguments and traceback are redacted unless `show_payload` is true."""
-    definition = stored.definition
-    target, timing = definition.target, definition.timing
+    definition = schedule.definition
+    target = definition.target
+    timing = definition.timing
+    # This masks the task's sensitive arguments, both in the payload and in texts that quote them.
     contents = Contents(Code("task", task_at(target.path)), definition.payload)
     return ScheduleInfo(
-        id=stored.id,
+        id=schedule.id,
         name=formatting.name(definition.name),
-        state=stored.state,
-        in_code=stored.in_code,
+        state=schedule.state,
+        in_code=schedule.in_code,
         task=formatting.name(target.path),
         payload=payloads.document(contents, definition.payload, show=show_payload),
         queue=target.queue,
@@ -109,15 +114,15 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
         missed=definition.missed,
         max_missed=definition.max_missed,
         overlap=definition.overlap,
-        paused_by=formatting.name(stored.paused_by),
-        next_slot=stored.next_slot,
-        late_seconds=round(stored.late_seconds, 3),
-        last_slot=stored.last_slot,
-        last_job_id=stored.last_job_id,
+        paused_by=formatting.name(schedule.paused_by),
+        next_slot=schedule.next_slot,
+        late_seconds=round(schedule.late_seconds, 3),
+        last_slot=schedule.last_slot,
+        last_job_id=schedule.last_job_id,
         skips=[
             SkippedSlots(first=skip.first, last=skip.last, count=skip.count, reason=skip.reason, job_id=skip.job_id)
-            for skip in stored.skips
+            for skip in schedule.skips
         ],
-        error=payloads.text(contents.text(stored.error), show=show_payload),
-        error_at=stored.error_at,
+        error=payloads.text(contents.text(schedule.error), show=show_payload),
+        error_at=schedule.error_at,
     )

@@ -154,9 +154,10 @@ def pgbus_streams(
     limit: Annotated[int, Field(ge=1, le=stats.MAX_STREAMS, description="The maximum number of results.")] = 20,
 ) -> Streams:
     """List streams with their head position, size and age, and for each consumer group its lag and what blocks it."""
-    found = stats.overview(min(limit + 1, stats.MAX_STREAMS), text)
-    situation = job_status.read_snapshot()
-    return Streams(streams=[_stream(stream, situation) for stream in found[:limit]], more=len(found) > limit)
+    # The extra stream shows whether there are more.
+    streams = stats.overview(min(limit + 1, stats.MAX_STREAMS), text)
+    snapshot = job_status.read_snapshot()
+    return Streams(streams=[_stream(stream, snapshot) for stream in streams[:limit]], more=len(streams) > limit)
 
 
 def pgbus_stream(
@@ -168,27 +169,29 @@ def pgbus_stream(
     stream = stats.named(name)
     if stream is None:
         raise Refused("There is no stream with this name. Use pgbus_streams to list the streams.")
-    situation = job_status.read_snapshot()
-    names = {group.id: group for group in stream.groups}
+    snapshot = job_status.read_snapshot()
+    groups_by_id = {group.id: group for group in stream.groups}
     show_payload = payloads.may_show(include_payload)
     hidden_because = why_hidden(stream)
     return StreamDetails(
-        stream=_stream(stream, situation),
+        stream=_stream(stream, snapshot),
         leases=[
             RangeInfo(
-                group=formatting.name(names[lease.group_id].name),
+                group=formatting.name(groups_by_id[lease.group_id].name),
                 low=lease.low,
                 high=lease.high,
-                worker=formatting.name(situation.name_of(lease.worker)),
+                worker=formatting.name(snapshot.name_of(lease.worker)),
                 claimed_at=formatting.known_utc(lease.claimed_at),
                 until=formatting.known_utc(lease.until),
                 lapsed=lease.expired,
             )
-            for lease in stats.leases(names, MAX_ITEMS)
+            for lease in stats.leases(groups_by_id, MAX_ITEMS)
         ],
         failed=[
-            _failed(stream, failed, names[failed.group_id], show_payload=show_payload, is_hidden=bool(hidden_because))
-            for failed in stats.exceptions(names, MAX_ITEMS)
+            _failed_entry(
+                stream, failed, groups_by_id[failed.group_id], show_payload=show_payload, is_hidden=bool(hidden_because)
+            )
+            for failed in stats.exceptions(groups_by_id, MAX_ITEMS)
         ],
         kept_for=[
             f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: "
@@ -199,7 +202,7 @@ def pgbus_stream(
     )
 
 
-def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
+def _stream(stream: StreamState, snapshot: SystemSnapshot) -> StreamInfo:
     return StreamInfo(
         name=formatting.name(stream.name),
         head=stream.head,
@@ -209,19 +212,19 @@ def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
         bytes=stream.bytes,
         partitions=stream.partitions,
         retention_seconds=stream.retention.total_seconds() if stream.retention else None,
-        groups=[_group(stream, group, situation) for group in stream.groups],
+        groups=[_group(stream, group, snapshot) for group in stream.groups],
         more_groups=stream.more_groups,
     )
 
 
-def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> GroupInfo:
+def _group(stream: StreamState, group: GroupState, snapshot: SystemSnapshot) -> GroupInfo:
     """Convert the state of a consumer group to its MCP response."""
-    followed = is_followed(stream, group, situation.workers)
+    followed = is_followed(stream, group, snapshot.workers)
     backoff = group.backoff
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
-        standing=str(STATUS_LABELS[status_of(group, followed=followed)][1]) if group.has_cursor else NOT_STARTED,
+        standing=_standing(group, followed=followed),
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
@@ -234,26 +237,47 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
         in_order_of_a_key=group.keyed,
         routes_into_queues=group.routes,
         leases=group.leases,
-        retrying=group.ready,
+        retrying=group.ready,  # These three count the entries that are retried one by one.
         running=group.running,
         dead_letters=group.dead,
-        holds=holds(group, situation),
+        holds=holds(group, snapshot),
     )
 
 
-def _failed(
+def _standing(group: GroupState, *, followed: bool) -> str:
+    if not group.has_cursor:
+        return NOT_STARTED
+    _kind, label, _explanation = STATUS_LABELS[status_of(group, followed=followed)]
+    return str(label)
+
+
+def _failed_entry(
     stream: StreamState, failed: FailedEntrySummary, group: GroupState, *, show_payload: bool, is_hidden: bool
 ) -> FailedEntryInfo:
-    """Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`."""
-    sensitive = sensitive_keys(stream.name)
-    stored = None
-    if show_payload and (detail := next(iter(stats.failed(stream.id, [failed.id], 1)), None)):
-        failed, stored = detail, stats.content(stream.id, detail).payload
-    elif failed.key and sensitive and stream.has_log:  # The payload tells what to mask in the key.
-        stored = stats.payloads(stream.id, [failed.id], MAX_PREVIEWED_BYTES).get(failed.id)
+    """
+    Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`.
+
+    `is_hidden` masks the whole payload, as when a handler cannot be imported and so its sensitive keys are unknown.
+    """
+    sensitive_names = sensitive_keys(stream.name)
+    stored_payload = None
+    # Reading the payload takes the entry's details. There are none if it has been deleted since it was listed.
+    details = stats.failed(stream.id, [failed.id], 1) if show_payload else []
+    if details:
+        failed = details[0]
+        stored_payload = stats.content(stream.id, details[0]).payload
+    elif failed.key and sensitive_names and stream.has_log:
+        # The key is shown even without the payload, and may contain one of the payload's sensitive values.
+        stored_payload = stats.payloads(stream.id, [failed.id], MAX_PREVIEWED_BYTES).get(failed.id)
     consumer = consumer_of(stream.name, group.name, group.handler)
-    failed, document = masked_entry(failed, consumer, stored, sensitive)
-    payload = "" if stored is None else formatting.safe_text(as_json(payloads.MASK if is_hidden else document))
+    failed, masked_payload = masked_entry(failed, consumer, stored_payload, sensitive_names)
+
+    if not show_payload:
+        payload = payloads.REDACTED
+    elif stored_payload is None:
+        payload = ""
+    else:
+        payload = formatting.safe_text(as_json(payloads.MASK if is_hidden else masked_payload))
     return FailedEntryInfo(
         id=failed.id,
         group=formatting.name(group.name),
@@ -264,12 +288,12 @@ def _failed(
         failed_at=formatting.utc(failed.failed_at),
         key=formatting.name(failed.key or ""),
         exception=payloads.exception_class(failed.exception),
-        payload=payload if show_payload else payloads.REDACTED,
+        payload=payload,
         traceback=payloads.text(failed.traceback, show=show_payload),
     )
 
 
-def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
+def holds(group: GroupState, snapshot: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
 
@@ -279,5 +303,5 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     if group.halt_reason is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         return [f"{HALT_REASON_TEXTS[group.halt_reason]} {advice}"]
-    sentences = explain_blockers(group, situation, formatting.format_timestamp, formatting.age)
+    sentences = explain_blockers(group, snapshot, formatting.format_timestamp, formatting.age)
     return [formatting.safe_text(sentence) for sentence in sentences]

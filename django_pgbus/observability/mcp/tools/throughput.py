@@ -92,14 +92,14 @@ def pgbus_throughput(
     Results are given per task or queue, and as a time series. Workers write run counts every few seconds, so the most
     recent runs may be missing.
     """
-    span = Window(window)
-    rows = stats.by_task(span, limit, order) if of == "tasks" else stats.by_queue(span, limit)
-    overall = stats.overall(span)
+    time_window = Window(window)
+    rows = stats.by_task(time_window, limit, order) if of == "tasks" else stats.by_queue(time_window, limit)
+    overall = stats.overall(time_window)
     return Throughput(
         overall=_runs_info(overall),
         runs_per_second=round(sum(stats.rates().values()), 3),
         rows=[_runs_info(runs) for runs in rows],
-        step_seconds=span.step,
+        step_seconds=time_window.step,
         series=[
             IntervalInfo(
                 at=formatting.known_utc(point.at),
@@ -109,7 +109,7 @@ def pgbus_throughput(
                 run_p95_seconds=formatting.rounded(point.run_p95),
                 wait_p95_seconds=formatting.rounded(point.wait_p95),
             )
-            for point in stats.series(span, task, queue, other_names=stored_names(task))
+            for point in stats.series(time_window, task, queue, other_names=stored_names(task))
         ],
     )
 
