@@ -61,16 +61,13 @@ class Document(NamedTuple):
         if not any(self):
             return body
         headers = storable_headers(self.trace)
-        return "".join(
-            (
-                f'{_SLOT}{self.slot}",' if self.slot else "{",
-                _options_member(self.options),
-                self.chain and f"{_CHAIN}{self.chain},",
-                body.strip()[1:-1],
-                self.context and f",{_CONTEXT}:{self.context}",
-                f"{_TRACE}{_encode(headers)}}}" if headers else "}",
-            )
-        )
+        opening = f'{_SLOT}{self.slot}",' if self.slot else "{"  # `_SLOT` includes the brace.
+        options = _encode_options(self.options)
+        chain = f"{_CHAIN}{self.chain}," if self.chain else ""
+        body_members = body.strip()[1:-1]
+        context = f",{_CONTEXT}:{self.context}" if self.context else ""
+        trace = f"{_TRACE}{_encode(headers)}" if headers else ""
+        return f"{opening}{options}{chain}{body_members}{context}{trace}}}"
 
 
 PLAIN: Final = Document()
@@ -83,7 +80,9 @@ def slot_in(document: str) -> datetime | None:
     """Return the run time for which a schedule enqueued the job, or None."""
     if not document.startswith(_SLOT):
         return None
-    return datetime.fromisoformat(document[len(_SLOT) : document.index('"', len(_SLOT))])
+    start = len(_SLOT)
+    end = document.index('"', start)
+    return datetime.fromisoformat(document[start:end])
 
 
 class JobOptions(NamedTuple):
@@ -110,7 +109,9 @@ class JobOptions(NamedTuple):
         """Return when the job expires, in seconds since 1970 by the database's clock, or None if it never does."""
         if self.expires is None:
             return None
-        return max(enqueued_at.timestamp() + (self.due_in or 0.0), self.due_at or 0.0) + self.expires
+        due_after_delay = enqueued_at.timestamp() + (self.due_in or 0.0)
+        first_due = max(due_after_delay, self.due_at or 0.0)  # A `due_at` in the past counts from the enqueue.
+        return first_due + self.expires
 
     def expires_at(self, enqueued_at: datetime) -> datetime | None:
         """Return the deadline in UTC, for display."""
@@ -127,9 +128,10 @@ NO_OPTIONS: Final = JobOptions()
 
 def to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
     """Return the options to store with a job of `task` that is first due at `due`. Most tasks have none."""
+    # `overridden` names the options that using() has changed. A plain Django task lacks it, and `expires` too.
     options = {name: getattr(task, name) for name in getattr(task, "overridden", ())}
     if (expires := getattr(task, "expires", None)) is not None:
-        options["expires"] = expires
+        options["expires"] = expires  # It counts from the due time, so that is stored too.
         if isinstance(due, timedelta):
             options["due_in"] = max(0.0, due.total_seconds())
         elif due is not None:
@@ -139,18 +141,23 @@ def to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
 
 def options_in(document: str | None) -> JobOptions:
     """Return the options in a task's stored payload. Unknown options and invalid values are ignored."""
-    if document is None or not (stored := _find_options(document).options):
+    if document is None:
         return NO_OPTIONS
-    valid = {
+    stored = _find_options(document).options
+    if not stored:
+        return NO_OPTIONS
+
+    # Every option except `sensitive` is a positive number, and `max_attempts` is a whole one.
+    options = {
         name: value
         for name, value in stored.items()
         if name in JobOptions._fields and type(value) in {int, float} and 0 < value < _MAX_NUMBER
     }
-    if type(valid.get("max_attempts")) is not int:
-        valid.pop("max_attempts", None)
-    names = stored.get("sensitive")
-    valid["sensitive"] = tuple(map(str, names)) if isinstance(names, list) else ()
-    return JobOptions(**valid)
+    if type(options.get("max_attempts")) is not int:
+        options.pop("max_attempts", None)
+    sensitive = stored.get("sensitive")
+    options["sensitive"] = tuple(map(str, sensitive)) if isinstance(sensitive, list) else ()
+    return JobOptions(**options)
 
 
 def for_error_entry(document: str) -> dict[str, int]:
@@ -165,25 +172,29 @@ def for_error_entry(document: str) -> dict[str, int]:
 
 def without_expiry(document: str) -> str:
     """Return a stored payload without the job's expiry. The other options are kept."""
-    found = _find_options(document)
-    kept = {name: value for name, value in found.options.items() if name not in {"expires", "due_in", "due_at"}}
-    return found.replaced(document, kept) if "expires" in found.options else document
+    member = _find_options(document)
+    if "expires" not in member.options:
+        return document
+    options = {name: value for name, value in member.options.items() if name not in {"expires", "due_in", "due_at"}}
+    return member.replaced(document, options)
 
 
 def with_job_options(document: str, **options: float) -> str:
     """Return a stored payload with these `JobOptions` added."""
-    found = _find_options(document)
-    return found.replaced(document, found.options | options)
+    member = _find_options(document)
+    return member.replaced(document, member.options | options)
 
 
 def with_delay(document: str, delay: timedelta) -> str:
-    """Return a payload whose expiry, if any, counts from `delay` after the enqueue. DEBOUNCE needs `due_in` to be first."""
-    found = _find_options(document)
-    delayed = {"due_in": delay.total_seconds(), **found.options}
-    return found.replaced(document, delayed) if "expires" in found.options else document
+    """Return a payload whose expiry, if any, counts from `delay` after the enqueue."""
+    member = _find_options(document)
+    if "expires" not in member.options:
+        return document
+    # `due_in` must come first, where the statement DEBOUNCE finds and updates it.
+    return member.replaced(document, {"due_in": delay.total_seconds(), **member.options})
 
 
-class _Options(NamedTuple):
+class _OptionsMember(NamedTuple):
     """The "options" member with its comma, as a slice of a payload. The slice is empty if there are no options."""
 
     options: dict[str, Any]
@@ -191,24 +202,30 @@ class _Options(NamedTuple):
     end: int
 
     def replaced(self, document: str, options: Mapping[str, Any]) -> str:
-        return document[: self.start] + _options_member(options) + document[self.end :]
+        """Return the payload with `options` in place of this member."""
+        return document[: self.start] + _encode_options(options) + document[self.end :]
 
 
-def _options_member(options: Mapping[str, Any]) -> str:
+def _encode_options(options: Mapping[str, Any]) -> str:
     return f"{_OPTIONS}{_encode(options)}," if options else ""
 
 
-def _find_options(document: str) -> _Options:
+def _find_options(document: str) -> _OptionsMember:
+    """Return a payload's options and their place. Missing or unreadable ones give an empty slice where they belong."""
+    # The options follow the slot, whose timestamp has no comma, or else the opening brace.
     start = document.find(",") + 1 if document.startswith(_SLOT) else 1
     options, end = _member_at(document, start, _OPTIONS)
-    found = isinstance(options, dict) and document.startswith(",", end)
-    return _Options(options, start, end + 1) if found else _Options({}, start, start)
+    if isinstance(options, dict) and document.startswith(",", end):
+        return _OptionsMember(options, start, end + 1)
+    return _OptionsMember({}, start, start)
 
 
 def _member_at(document: str, start: int, key: str) -> tuple[Any, int]:
-    """Return the value (None if unreadable) and the end of the member that begins with `key` at `start`."""
+    """Return the value and the end index of the member that begins with `key` at `start`, or else (None, start)."""
+    if not document.startswith(key, start):
+        return None, start
     try:
-        return _decode(document, start + len(key)) if document.startswith(key, start) else (None, start)
+        return _decode(document, start + len(key))  # This parses one value, and ignores the text after it.
     except (ValueError, RecursionError):
         return None, start
 
@@ -218,12 +235,15 @@ def _member_at(document: str, start: int, key: str) -> tuple[Any, int]:
 
 def has_chain(document: str) -> bool:
     """Return whether a task's stored payload belongs to a link of a chain."""
-    return not document.startswith(PLAIN_PREFIX) and document.startswith(_CHAIN, _find_options(document).end)
+    if document.startswith(PLAIN_PREFIX):  # the common case
+        return False
+    return document.startswith(_CHAIN, _find_options(document).end)
 
 
 def chain_member(document: str) -> Any:
     """Return the decoded "chain" member, or None if it is missing or is not JSON."""
-    return _member_at(document, _find_options(document).end, _CHAIN)[0]
+    chain, _ = _member_at(document, _find_options(document).end, _CHAIN)
+    return chain
 
 
 def context_in(document: str) -> dict[str, Any]:
@@ -232,32 +252,32 @@ def context_in(document: str) -> dict[str, Any]:
         return {}
     # Parse the whole document, because an argument may have a key of the same name.
     members = decode_value(document)
-    found = members.get("context", {}) if isinstance(members, dict) else None
-    if not isinstance(found, dict):
+    context = members.get("context", {}) if isinstance(members, dict) else None
+    if not isinstance(context, dict):
         raise InvalidPayload("The stored middleware context is malformed: expected a JSON object.")
-    return found
+    return context
 
 
 def headers_in(document: str) -> dict[str, str]:
     """Return the tracing headers in a stored payload, or an empty dict if they are missing or unreadable."""
-    # This cannot match inside a string, where the quotes would be escaped.
-    found, end = _member_at(document, document.rfind(_TRACE), _TRACE)
+    # `_TRACE` cannot match inside a string, where the quotes would be escaped.
+    headers, end = _member_at(document, document.rfind(_TRACE), _TRACE)
     # Accept only the last key of the outermost object. An argument may have a key of the same name.
-    if not isinstance(found, dict) or document[end:] != "}":
+    if not isinstance(headers, dict) or document[end:] != "}":
         return {}
-    return {name: value for name, value in found.items() if isinstance(value, str)}
+    return {name: value for name, value in headers.items() if isinstance(value, str)}
 
 
 def storable_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Return the tracing headers that can be stored: those in printable ASCII that fit within the size limit."""
-    found: dict[str, str] = {}
-    remaining = MAX_HEADER_CHARACTERS
+    storable: dict[str, str] = {}
+    remaining_characters = MAX_HEADER_CHARACTERS
     for name, value in headers.items():
         is_text = all(isinstance(text, str) and text.isascii() and text.isprintable() for text in (name, value))
-        if is_text and len(name) + len(value) <= remaining:
-            found[name] = value
-            remaining -= len(name) + len(value)
-    return found
+        if is_text and len(name) + len(value) <= remaining_characters:
+            storable[name] = value
+            remaining_characters -= len(name) + len(value)
+    return storable
 
 
 # --- the id that an event's publisher gave --------------------------------------------------------
@@ -265,7 +285,10 @@ def storable_headers(headers: Mapping[str, str]) -> dict[str, str]:
 
 def with_external_id(body: str, id: str) -> str:
     """Return an event's body followed by the id, unless that is empty."""
-    return f"{body[:-1]},{_EXTERNAL_ID}:{json.dumps(id, ensure_ascii=False)}}}" if id else body
+    if not id:
+        return body
+    open_body = body[:-1]  # without its closing brace
+    return f"{open_body},{_EXTERNAL_ID}:{json.dumps(id, ensure_ascii=False)}}}"
 
 
 def external_id_in(document: str) -> str:
@@ -275,13 +298,14 @@ def external_id_in(document: str) -> str:
         members = decode_value(document) if _EXTERNAL_ID in document else None
     except InvalidPayload:
         return ""
-    found = members.get("external_id") if isinstance(members, dict) else None
-    return found if isinstance(found, str) else ""
+    id = members.get("external_id") if isinstance(members, dict) else None
+    return id if isinstance(id, str) else ""
 
 
 # --- the job that "Run again" has enqueued --------------------------------------------------------
 
-_RERUN: Final = "rerun"  # the name of the option
+# The payload of such a job has the option "rerun": {"options":{"rerun":{"original":9,"at":1767258000.0,"first":7}},...
+_RERUN: Final = "rerun"
 EVENT_RERUN_PREFIX: Final = f'{{{_OPTIONS}{{"{_RERUN}":'  # The job of an event has no slot and no other option.
 FIRST_JOB_PATTERN: Final = f'"{_RERUN}":[{{][^}}]*"first":([0-9]+)'  # Lets a statement find `StoredRerun.first`.
 
@@ -300,8 +324,8 @@ class StoredRerun(NamedTuple):
 
 def as_rerun(document: str, rerun: StoredRerun) -> str:
     """Return a stored payload that is marked as that of a rerun."""
-    found = _find_options(document)
-    return found.replaced(document, found.options | {_RERUN: rerun._asdict()})
+    member = _find_options(document)
+    return member.replaced(document, member.options | {_RERUN: rerun._asdict()})
 
 
 def rerun_in(document: str) -> StoredRerun | None:
@@ -329,20 +353,26 @@ class StoredFailure(NamedTuple):
 
 def failure_in(document: str) -> StoredFailure | None:
     """Return the failure for which a job was enqueued, or None."""
-    found = _find_options(document).options.get(FAILURE)
-    return StoredFailure(*(found[name] for name in StoredFailure._fields)) if found else None
+    failure = _find_options(document).options.get(FAILURE)  # a JSON object with the fields of `StoredFailure`
+    if not failure:
+        return None
+    return StoredFailure(*(failure[name] for name in StoredFailure._fields))
 
 
 def same_call(document: str, options: Mapping[str, Any]) -> str:
     """
     Return a payload with these options, and the arguments, context and trace of a stored payload.
 
-    A damaged payload must not keep its job from ending, so it results in one whose job fails in the same way.
+    A damaged payload must not keep its job from ending. The new one then has `"args":null`, so that its job fails as
+    unreadable too.
     """
     try:
         members = json.loads(document)
-        kept = {name: members[name] for name in ("args", "kwargs", "types", "context", "trace") if name in members}
-        body = json.dumps({"args": None} | kept, separators=(",", ":"), ensure_ascii=False)
+        call_members = {
+            name: members[name] for name in ("args", "kwargs", "types", "context", "trace") if name in members
+        }
+        body = json.dumps({"args": None} | call_members, separators=(",", ":"), ensure_ascii=False)
     except (ValueError, TypeError, RecursionError):
         body = '{"args":null}'
-    return Document(options=options).around(body.encode(errors="backslashreplace").decode())
+    body = body.encode(errors="backslashreplace").decode()  # Escape half of a surrogate pair again, which UTF-8 lacks.
+    return Document(options=options).around(body)

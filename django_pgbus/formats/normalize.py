@@ -28,13 +28,22 @@ MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
+# The types that `least_size()` counts as 0 bytes.
 _UNSIZED = frozenset({type(None), bool, int, float, datetime.datetime, *TYPED})
+
+# An error message shortens a longer dict key or path.
+_MAX_SHOWN_KEY_LENGTH: Final = 60
+_MAX_SHOWN_STEPS: Final = 10
 
 
 class _InvalidValue(Exception):
+    """A part that cannot be stored. `to_json_types()` raises `error` instead, with "PATH PROBLEM. REMEDY" as its text."""
+
     def __init__(self, problem: str, remedy: str, *, error: type[InvalidPayload] = InvalidPayload) -> None:
         super().__init__(problem)
-        self.problem, self.remedy, self.error = problem, remedy, error
+        self.problem = problem
+        self.remedy = remedy
+        self.error = error
 
 
 def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: str | None = None) -> Any:
@@ -49,22 +58,22 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
     try:
         return _plain(value, walk)
     except _InvalidValue as invalid:
-        path = name + "".join(_shortened([_subscript(step) for step in walk.path[1:]]))
+        path = name + _subscripts(walk.path[1:])  # The walk has stopped at the invalid part.
         raise invalid.error(f"{path} {invalid.problem}. {invalid.remedy}", path=path) from None
 
 
 def deeper_than(limit: int, value: Any) -> bool:
     """Return whether lists and dicts are nested more than `limit` levels deep. Do not pass a cyclic value."""
-    level = [value]
+    containers = [value]  # those at one depth
     for _ in range(limit + 1):
-        level = [
-            part
-            for container in level
-            for part in (container.values() if isinstance(container, dict) else container)
-            if isinstance(part, (dict, list))
-        ]
-        if not level:
+        inner_containers = []
+        for container in containers:
+            for part in container.values() if isinstance(container, dict) else container:
+                if isinstance(part, (dict, list)):
+                    inner_containers.append(part)
+        if not inner_containers:
             return False
+        containers = inner_containers
     return True
 
 
@@ -80,22 +89,24 @@ def least_size(value: Any, enough: int, depth: int = 0) -> int:
         if isinstance(value, (str, bytes)):
             return len(value)
         if kind in _UNSIZED or isinstance(value, _BYTES) or not isinstance(value, (Mapping, Sequence)):
-            return 0
+            return 0  # It is small, or the encoder will refuse it.
         kind = dict if isinstance(value, Mapping) else list
     if depth > MAX_DEPTH:
         raise RecursionError
+
     size = len(value)  # A comma or a bracket follows each part.
     if size > enough:
         return size
+    parts = value
     if kind is dict:
         for key in value:
             size += len(key) if type(key) is str else least_size(key, enough, depth + 1)
-        value = value.values()
-    for part in value:
-        kind = type(part)
-        if kind is str:
+        parts = value.values()
+    for part in parts:
+        part_type = type(part)
+        if part_type is str:  # Strings and scalars are handled here, which saves a call for each.
             size += len(part)
-        elif kind not in _UNSIZED:
+        elif part_type not in _UNSIZED:
             size += least_size(part, enough - size, depth + 1)
             if size > enough:
                 break
@@ -106,17 +117,17 @@ class _Walk:
     """The state of one conversion to JSON. `types` is None if values such as UUIDs and dates must be rejected."""
 
     def __init__(self, root: str, types: list[Any] | None) -> None:
-        self.path: list[str | int] = [root]
+        self.path: list[str | int] = [root]  # leads to the current part, as in ["kwargs", "items", 0]
         self.ancestors: list[int] = []  # the id() of each enclosing container, to check cycles and depth
-        self.types = types
+        self.types = types  # gets an entry such as [["args", 0], "uuid"] for each value that is stored as text
 
 
 def _plain(value: Any, walk: _Walk) -> Any:
-    """Convert one value recursively."""
+    """Convert one value recursively. Bytes and typed values, such as UUIDs, need a `walk.types` list."""
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
-        return _string(value, "contains")
+        return _string(value, verb="contains")
     if isinstance(value, int):
         return _integer(value)
     if isinstance(value, float):
@@ -134,10 +145,10 @@ def _plain(value: Any, walk: _Walk) -> Any:
         ancestors.pop()
         return plain
     if walk.types is not None and isinstance(value, bytes):
-        return _string(_decoded(value, "is"), "contains")
+        return _string(_decoded(value, verb="is"), verb="contains")
     if walk.types is not None and isinstance(value, TYPED):
         text, kind = _typed(value)
-        walk.types.append([walk.path.copy(), kind])
+        walk.types.append([walk.path.copy(), kind])  # such as [["args", 0], "uuid"], for the worker to restore it
         return text
     raise _InvalidValue(
         f"is {_type_with_article(value)}, which is not JSON serializable", _remedy_for(value), error=InvalidPayloadType
@@ -145,7 +156,8 @@ def _plain(value: Any, walk: _Walk) -> Any:
 
 
 def _list(value: Iterable[Any], walk: _Walk) -> list[Any]:
-    plain, path = [], walk.path
+    plain = []
+    path = walk.path
     for index, part in enumerate(value):
         path.append(index)
         plain.append(_plain(part, walk))
@@ -159,7 +171,7 @@ def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
     key_kinds: dict[str, str] = {}
     for key, part in value.items():
         text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
-        stored_key = _string(text, "has a key with")
+        stored_key = _string(text, verb="has a key with")
         if stored_key in plain:
             raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
         if kind != "str":
@@ -168,6 +180,7 @@ def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
         plain[stored_key] = _plain(part, walk)
         walk.path.pop()
     if key_kinds and walk.types is not None:
+        # The entry looks like [["args", 0], "keys", "int"].
         walk.types.append([walk.path.copy(), KEYS, _compact_kinds(key_kinds, key_count=len(plain))])
     return plain
 
@@ -184,27 +197,29 @@ def _key(key: Any, walk: _Walk) -> tuple[str, str]:
     """Return the stored text and the type name of a dict key that is not a string."""
     if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
         if isinstance(key, bytes):
-            return _decoded(key, "has a key that is"), "str"
+            return _decoded(key, verb="has a key that is"), "str"
         if key is None or isinstance(key, (int, float)):
             return to_text(_plain(key, walk))
         if isinstance(key, TYPED):
             return _typed(key)
-    shown = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
+    description = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
     raise _InvalidValue(
-        f"has {shown} of type {type(key).__name__}, but JSON keys must be strings",
+        f"has {description} of type {type(key).__name__}, but JSON keys must be strings",
         "Convert it with str(key), and expect a string when you read it.",
         error=InvalidPayloadType,
     )
 
 
 def _typed(value: Any) -> tuple[str, str]:
-    if isinstance(value, datetime.date) and value != value:  # pandas.NaT would be stored as the year 1.
+    """Return the stored text and kind of a UUID, date or similar value."""
+    # pandas.NaT is a date that differs from itself, as NaN does. It would be stored as the year 1.
+    if isinstance(value, datetime.date) and value != value:
         raise _InvalidValue(f"is {_type_with_article(value)}, which is not a valid date", "Pass None, or leave it out.")
     return to_text(value)
 
 
 def _decoded(value: bytes, verb: str) -> str:
-    """Return bytes as a string, as Django's own backends do."""
+    """Return bytes as a string, as Django's own backends do. In an error message, `verb` follows the value's path."""
     try:
         return value.decode()
     except UnicodeDecodeError:
@@ -215,18 +230,19 @@ def _decoded(value: bytes, verb: str) -> str:
         ) from None
 
 
-def _string(value: str, contains: str) -> str:
-    if (at := value.find("\x00")) >= 0:
+def _string(value: str, verb: str) -> str:
+    """Return a plain `str` that PostgreSQL can store. In an error message, `verb` follows the value's path."""
+    if (nul_index := value.find("\x00")) >= 0:
         raise _InvalidValue(
-            f"{contains} a NUL character (at {at}), which PostgreSQL cannot store",
+            f"{verb} a NUL character (at {nul_index}), which PostgreSQL cannot store",
             'Remove it: value.replace("\\x00", "").',
         )
-    if found := _SURROGATE.search(value):
+    if match := _SURROGATE.search(value):
         raise _InvalidValue(
-            f"{contains} half of a surrogate pair (U+{ord(found[0]):04X} at {found.start()}), which is not valid Unicode",
+            f"{verb} half of a surrogate pair (U+{ord(match[0]):04X} at {match.start()}), which is not valid Unicode",
             'Replace it: value.encode("utf-8", "replace").decode().',
         )
-    return str.__str__(value)
+    return str.__str__(value)  # str() would call a subclass's own __str__(), which gives an enum member's name.
 
 
 def _integer(value: int) -> int:
@@ -237,12 +253,16 @@ def _integer(value: int) -> int:
     return int(value)
 
 
-def _subscript(step: str | int) -> str:
-    return f"[{step if isinstance(step, int) or len(step) <= 60 else step[:57] + '...'!r}]"
-
-
-def _shortened(path: list[str]) -> list[str]:
-    return path if len(path) <= 10 else [*path[:8], "..."]
+def _subscripts(steps: list[str | int]) -> str:
+    """Return a path as an error message shows it, such as "['items'][0]"."""
+    subscripts = []
+    for step in steps:
+        if isinstance(step, str) and len(step) > _MAX_SHOWN_KEY_LENGTH:
+            step = step[: _MAX_SHOWN_KEY_LENGTH - len("...")] + "..."
+        subscripts.append(f"[{step!r}]")
+    if len(subscripts) > _MAX_SHOWN_STEPS:
+        subscripts = [*subscripts[: _MAX_SHOWN_STEPS - 2], "..."]
+    return "".join(subscripts)
 
 
 def _type_with_article(value: Any) -> str:

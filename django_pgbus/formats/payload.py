@@ -11,6 +11,8 @@ listed beside the data, and UTF-8 bytes, which become strings. `encode_value` ac
 A value is measured first, because encoding a huge one can use up the memory, and orjson then crashes the process. The
 fast path then encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` convert the value
 in Python, or find the invalid part.
+
+A parameter `takes` is the start of an error message about size, such as "The arguments take".
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.reprs import short_repr
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
+# With these options, orjson refuses dataclasses, dates and subclasses instead of silently converting them.
 _STRICT = orjson and (
     orjson.OPT_PASSTHROUGH_DATACLASS | orjson.OPT_PASSTHROUGH_DATETIME | orjson.OPT_PASSTHROUGH_SUBCLASS
 )
@@ -50,6 +53,9 @@ RESULT_SEPARATOR: Final = "\n"
 _MARGIN_BYTES: Final = 2 * 1024 * 1024
 
 _is_limited: Final = ContextVar("pgbus_payload_is_limited", default=True)
+
+# A value's JSON, and what that decodes to. It is a plain tuple, because every enqueue creates one.
+_RoundTrip = tuple[bytes, Any]
 
 
 class Payload(NamedTuple):
@@ -76,7 +82,11 @@ def size_limit() -> int:
 
 
 def far_too_large(takes: str, path: str, culprit: str = "") -> InvalidPayload:
-    """Return the error for a value that is refused without being encoded, so that its exact size is unknown."""
+    """
+    Return the error for a value that is refused without being encoded, so that its exact size is unknown.
+
+    `culprit` ends the first sentence, as in ", most of it args[0]".
+    """
     return InvalidPayload(
         f"{takes} more than the {size_limit():,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows{culprit}. "
         "Store the data and pass its key.",
@@ -94,32 +104,37 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     positional = list(args)
     document = {"args": positional, "kwargs": kwargs}
     limit = size_limit()
-    enough = limit + _MARGIN_BYTES
-    try:  # Measuring the document instead of its two parts would take three times as long for a typical call.
-        size = least_size(positional, enough, 1) if positional else 0
-        size += least_size(kwargs, enough, 1) if kwargs else 0
-    except _JSON_ERRORS:
+    far_over_limit = limit + _MARGIN_BYTES
+    # Measure the two parts, which are at depth 1. Measuring the document would take three times as long for a typical call.
+    try:
+        size = least_size(positional, far_over_limit, 1) if positional else 0
+        size += least_size(kwargs, far_over_limit, 1) if kwargs else 0
+    except _JSON_ERRORS:  # The slow path finds the invalid part, such as a cycle.
         return _prepare_slowly(document)
-    if size > enough:
-        path = _largest_argument(document, enough)
+    if size > far_over_limit:
+        path = _largest_argument(document, far_over_limit)
         raise far_too_large("The arguments take", path, f", most of it {path}")
-    if (fast := _fast(document)) is None:
+
+    round_trip = _exact_round_trip(document)
+    if round_trip is None:  # JSON would change or refuse an argument, such as a tuple or a UUID.
         return _prepare_slowly(document)
-    raw, decoded = fast
+    raw, decoded = round_trip
     if len(raw) > limit:
-        raise _too_large("The arguments take", raw, decoded)
+        raise _arguments_too_large(raw, decoded)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
 
 def _prepare_slowly(document: dict[str, Any]) -> Payload:
-    types: list[Any] = []
+    """Do as `prepare` for {"args": ..., "kwargs": ...}, but convert each value in Python."""
+    types: list[Any] = []  # `to_json_types()` adds an entry such as [["args", 0], "uuid"] for each typed value.
     plain = {name: to_json_types(part, name, types) for name, part in document.items()}
     if types:
-        plain[TYPES] = _bounded(types, "The arguments take", "")
+        _check_types_size(types, "The arguments take", path="")
+        plain[TYPES] = types
     raw, decoded = _round_trip(plain)
     if len(raw) > size_limit():
-        raise _too_large("The arguments take", raw, decoded)
-    restore(decoded, types)
+        raise _arguments_too_large(raw, decoded)
+    restore(decoded, types)  # Turn the stored texts back into UUIDs and so on, as the worker will.
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
 
@@ -138,7 +153,8 @@ def arguments_in(document: Any, *, typed: bool = True) -> tuple[list[Any], dict[
     if isinstance(document, dict):  # A `match` statement would take three times as long.
         if TYPES in document and typed:
             restore(document, document[TYPES])
-        args, kwargs = document.get("args"), document.get("kwargs")
+        args = document.get("args")
+        kwargs = document.get("kwargs")
         if isinstance(args, list) and isinstance(kwargs, dict):
             return args, kwargs
     raise InvalidPayload('The stored arguments do not have the shape {"args": [...], "kwargs": {...}}.')
@@ -159,7 +175,7 @@ def decode_leniently(text: str) -> tuple[list[Any], dict[str, Any]]:
 def decode_value(text: str) -> Any:
     """Decode a stored JSON value. Raises InvalidPayload if it is not valid JSON."""
     try:
-        return _read(text)
+        return _parse(text)
     except _JSON_ERRORS as error:
         # `from None`: a JSONDecodeError carries the whole document, secrets included.
         raise InvalidPayload(f"The stored arguments cannot be read: {error}.") from None
@@ -183,15 +199,20 @@ def encode_typed(value: Any, name: str, takes: str, separator: str, root: str | 
     If there are any, append `separator` and a JSON list of their paths and types, which start with `root` or `name`.
     """
     limit = size_limit()
-    if fast := _measured(value, limit, takes, name):
-        raw = fast[0]
+    if round_trip := _measured_round_trip(value, limit, takes, name):
+        raw, _ = round_trip
     else:
-        types: list[Any] = []
-        raw, _ = _round_trip(to_json_types(value, name, types, root))
+        types: list[
+            Any
+        ] = []  # `to_json_types()` adds an entry such as [["result", "id"], "uuid"] for each typed value.
+        plain = to_json_types(value, name, types, root)
+        raw, _ = _round_trip(plain)
         if types:
-            raw += separator.encode() + _round_trip(_bounded(types, takes, name))[0]
+            _check_types_size(types, takes, name)
+            raw_types, _ = _round_trip(types)
+            raw += separator.encode() + raw_types
     if len(raw) > limit:
-        raise _too_large(takes, raw, {}, name)
+        raise _too_large(takes, raw, name)
     return raw.decode()
 
 
@@ -202,9 +223,12 @@ def encode_value(value: Any, name: str, takes: str) -> str:
     `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
     """
     limit = size_limit()
-    raw, _ = _measured(value, limit, takes, name) or _round_trip(to_json_types(value, name))
+    round_trip = _measured_round_trip(value, limit, takes, name)
+    if round_trip is None:
+        round_trip = _round_trip(to_json_types(value, name))
+    raw, _ = round_trip
     if len(raw) > limit:
-        raise _too_large(takes, raw, {}, name)
+        raise _too_large(takes, raw, name)
     return raw.decode()
 
 
@@ -217,45 +241,47 @@ def decode_result(text: str | None) -> Any:
     if text is None:
         return None
     try:
-        return _read(text)
+        return _parse(text)
     except _JSON_ERRORS:
-        plain, _, types = text.rpartition(RESULT_SEPARATOR)
+        # A value with types is two JSON texts, such as "2026-01-01" and [[["result"],"date"]].
+        value_json, _, types_json = text.rpartition(RESULT_SEPARATOR)
     try:
-        document = {"result": _read(plain)}
+        document = {"result": _parse(value_json)}
     except _JSON_ERRORS:
         return None
     try:
-        restore(document, _read(types))
+        restore(document, _parse(types_json))
     except _JSON_ERRORS:  # InvalidPayload is a ValueError.
-        return _read(plain)
+        return _parse(value_json)  # `document` may be partly restored by now.
     return document["result"]
 
 
-def _bounded(types: list[Any], takes: str, name: str) -> list[Any]:
+def _check_types_size(types: list[Any], takes: str, path: str) -> None:
     """
     Raise InvalidPayload if the list that records the path and type of each UUID, date or similar value is too large.
 
     Check this before encoding the list: each path repeats its dict keys, so the list can be far larger than the data.
     """
-    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > size_limit():
-        raise far_too_large(takes, name, f", counting the paths of {len(types):,} typed values")
-    return types
+    value_paths = (entry[0] for entry in types)  # such as ["kwargs", "items", 0]
+    key_characters = sum(len(step) for value_path in value_paths for step in value_path if isinstance(step, str))
+    if key_characters > size_limit():
+        raise far_too_large(takes, path, f", counting the paths of {len(types):,} typed values")
 
 
-def _measured(value: Any, limit: int, takes: str, name: str) -> tuple[bytes, Any] | None:
-    """Do as `_fast`, but first raise InvalidPayload if the value is far over `limit`."""
-    enough = limit + _MARGIN_BYTES
+def _measured_round_trip(value: Any, limit: int, takes: str, name: str) -> _RoundTrip | None:
+    """Try the fast path, or return None if the value needs `to_json_types()`. Raise if it is far over `limit`."""
+    far_over_limit = limit + _MARGIN_BYTES
     try:
-        size = least_size(value, enough)
+        size = least_size(value, far_over_limit)
     except _JSON_ERRORS:
         return None
-    if size > enough:
+    if size > far_over_limit:
         raise far_too_large(takes, name)
-    return _fast(value)
+    return _exact_round_trip(value)
 
 
-def _fast(value: Any) -> tuple[bytes, Any] | None:
-    """Return a measured value's JSON and its decoded value, or None if it must go through `to_json_types` first."""
+def _exact_round_trip(value: Any) -> _RoundTrip | None:
+    """Return a measured value's JSON and its decoded value, or None unless JSON preserves the value exactly."""
     try:
         raw, decoded = _through_orjson(value) or _through_json(value)
         # PostgreSQL cannot store NUL (\u0000). A literal backslash followed by "u0000" also fails this test, but the slow
@@ -268,6 +294,7 @@ def _fast(value: Any) -> tuple[bytes, Any] | None:
 
 
 def _largest_argument(document: dict[str, Any], enough: int) -> str:
+    """Return the path of the largest argument, such as "args[0]". Measuring one stops at `enough` bytes."""
     sizes = {}
     for path, argument in _arguments(document):
         with suppress(*_JSON_ERRORS):  # Another argument may be invalid in some other way.
@@ -283,11 +310,12 @@ def _arguments(document: dict[str, Any]) -> Iterator[tuple[str, Any]]:
         yield f"kwargs[{short_repr(name)}]", argument
 
 
-def _round_trip(plain: Any) -> tuple[bytes, Any]:
+def _round_trip(plain: Any) -> _RoundTrip:
     return _through_orjson(plain) or _through_json(plain)
 
 
-def _through_orjson(value: Any) -> tuple[bytes, Any] | None:
+def _through_orjson(value: Any) -> _RoundTrip | None:
+    """Return None if orjson is not installed or refuses the value, so that the caller tries the standard library."""
     if orjson is None:
         return None
     try:
@@ -297,12 +325,13 @@ def _through_orjson(value: Any) -> tuple[bytes, Any] | None:
     return raw, orjson.loads(raw)
 
 
-def _through_json(value: Any) -> tuple[bytes, Any]:
+def _through_json(value: Any) -> _RoundTrip:
     text = _encode(value)
-    return text.encode(), _decode(text)[0]
+    decoded, _ = _decode(text)
+    return text.encode(), decoded
 
 
-def _read(text: str) -> Any:
+def _parse(text: str) -> Any:
     if orjson is not None:
         try:
             value = orjson.loads(text)
@@ -310,19 +339,25 @@ def _read(text: str) -> Any:
             if orjson.dumps(value) == text.encode():
                 return value
         except (TypeError, ValueError):
-            pass
+            pass  # The standard library decides whether the text is invalid.
     return json.loads(text)
 
 
-def _too_large(what: str, raw: bytes, document: dict[str, Any], name: str = "") -> InvalidPayload:
-    sizes = {path: _size(argument) for path, argument in _arguments(document)}
-    path = max(sizes, key=lambda name: sizes[name], default=name)
+def _arguments_too_large(raw: bytes, document: dict[str, Any]) -> InvalidPayload:
+    """Return the error for arguments whose JSON `raw` is over the limit. It names the largest argument."""
+    sizes = {path: _json_size(argument) for path, argument in _arguments(document)}
+    path = max(sizes, key=lambda path: sizes[path], default="")
+    culprit = f", most of it {path} ({sizes[path]:,})" if sizes else ""
+    return _too_large("The arguments take", raw, path, culprit)
+
+
+def _too_large(takes: str, raw: bytes, path: str, culprit: str = "") -> InvalidPayload:
     return InvalidPayload(
-        f"{what} {len(raw):,} bytes as JSON{f', most of it {path} ({sizes[path]:,})' if sizes else ''}; "
+        f"{takes} {len(raw):,} bytes as JSON{culprit}; "
         f"PGBUS['MAX_PAYLOAD_BYTES'] allows {get_settings().MAX_PAYLOAD_BYTES:,}. Store the data and pass its key.",
         path=path,
     )
 
 
-def _size(part: Any) -> int:
+def _json_size(part: Any) -> int:
     return len(_encode(part).encode())

@@ -39,7 +39,7 @@ def to_text(value: Any) -> tuple[str, str]:
     """
     Return the stored text and type name (kind) of a dict key, or of a value that JSON has no type for.
 
-    A subclass is stored as its base class.
+    A subclass is stored as its base class, so this calls the methods of the base classes and not the value's own.
     """
     match value:
         case str():
@@ -55,7 +55,8 @@ def to_text(value: Any) -> tuple[str, str]:
         case time():
             return time.isoformat(value), f"time{_fold_and_zone(value)}"
         case timedelta():
-            return duration_iso_string(timedelta.__add__(timedelta(), value)), "timedelta"
+            plain_timedelta = timedelta.__add__(timedelta(), value)
+            return duration_iso_string(plain_timedelta), "timedelta"
         case bool():
             return "true" if value else "false", "bool"
         case int():
@@ -73,10 +74,14 @@ def from_text(text: object, kind: object) -> Any:
         raise TypeError("Expected a text and the name of a kind.")
     if parse := _PARSERS.get(kind):
         return parse(text)
-    name, _, zone = kind.partition("@")
-    if name.removesuffix("+fold") not in {"datetime", "time"}:
+
+    # Any other kind has a fold, a time zone or both, as in "datetime+fold@Europe/Berlin".
+    kind_with_fold, _, zone = kind.partition("@")
+    base_kind = kind_with_fold.removesuffix("+fold")
+    if base_kind not in {"datetime", "time"}:
         raise LookupError("Unknown kind.")
-    value = _PARSERS[name.removesuffix("+fold")](text).replace(fold=int(name.endswith("+fold")))
+    fold = 1 if kind_with_fold.endswith("+fold") else 0
+    value = _PARSERS[base_kind](text).replace(fold=fold)
     if not zone:
         return value
     zoned = value.replace(tzinfo=ZoneInfo(zone))
@@ -89,11 +94,14 @@ def from_text(text: object, kind: object) -> Any:
 
 def _fold_and_zone(value: datetime | time) -> str:
     zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
-    return ("+fold" if value.fold else "") + (f"@{zone}" if zone else "")
+    fold_suffix = "+fold" if value.fold else ""
+    zone_suffix = f"@{zone}" if zone else ""
+    return fold_suffix + zone_suffix
 
 
 def _duration(text: str) -> timedelta:
-    if not text or (value := parse_duration(text)) is None:
+    value = parse_duration(text)
+    if value is None or not text:  # Django reads an empty text as zero.
         raise ValueError("Invalid duration.")
     return value
 
@@ -132,7 +140,7 @@ def restore(document: dict[str, Any], types: object) -> None:
     """
     Convert the strings that `document` stores for UUIDs, dates and similar values back to their original types.
 
-    Raises InvalidPayload if an entry in the list of types cannot be applied.
+    `types` is a list such as [[["args", 0], "uuid"]]. Raises InvalidPayload if one of its entries cannot be applied.
     """
     if not isinstance(types, list):
         raise InvalidPayload(f'The stored "types" must be a list, got {type(types).__name__}.', path=TYPES)
@@ -154,34 +162,42 @@ def _unusable(index: int, entry: object) -> InvalidPayload:
 
 
 def _apply(document: dict[str, Any], entry: Any) -> None:
+    """Restore the value, or the keys of the dict, that one entry of "types" describes."""
     match entry:
-        case [[*path, last], kind]:
-            parent = _find(document, path, last)
-            parent[last] = from_text(parent[last], kind)
-        case [[*path, last], "keys", kinds] if [*path, last] != ["kwargs"]:
-            parent = _find(document, path, last)
-            parent[last] = _with_keys(parent[last], kinds)
+        case [[*parent_path, key], kind]:  # such as [["args", 0], "uuid"]
+            parent = _parent_of(document, parent_path, key)
+            parent[key] = from_text(parent[key], kind)
+        case [[*parent_path, key], "keys", kinds]:  # such as [["args", 0], "keys", "int"]
+            if [*parent_path, key] == ["kwargs"]:  # The names of keyword arguments must stay strings.
+                raise ValueError("Unknown entry.")
+            parent = _parent_of(document, parent_path, key)
+            parent[key] = _with_keys(parent[key], kinds)
         case _:
             raise ValueError("Unknown entry.")
 
 
-def _find(document: Any, path: list[Any], last: Any) -> Any:
-    """Return the list or dict that contains the item `last`."""
-    parent = found = document
-    for step in (*path, last):
-        if not (isinstance(found, dict) or (isinstance(found, list) and type(step) is int and step >= 0)):
+def _parent_of(document: Any, parent_path: list[Any], key: Any) -> Any:
+    """Return the list or dict at `parent_path`, which must contain `key`. Raise LookupError if the path is wrong."""
+    parent = None
+    item = document
+    for step in (*parent_path, key):
+        # Python would also index a string, or accept a negative or boolean index. Only a damaged path has those.
+        if not (isinstance(item, dict) or (isinstance(item, list) and type(step) is int and step >= 0)):
             raise LookupError("The path does not match the document.")
-        parent, found = found, found[step]
+        parent = item
+        item = parent[step]
     return parent
 
 
 def _with_keys(stored: Any, kinds: Any) -> dict[Any, Any]:
-    if not isinstance(stored, dict) or (isinstance(kinds, dict) and not kinds.keys() <= stored.keys()):
+    """Return a dict with its keys restored. `kinds` is one kind for all, or those of the keys that are not strings."""
+    has_mixed_keys = isinstance(kinds, dict)
+    if not isinstance(stored, dict) or (has_mixed_keys and not kinds.keys() <= stored.keys()):
         raise LookupError("The keys do not match the document.")
-    restored = {
-        from_text(key, kinds.get(key, "str") if isinstance(kinds, dict) else kinds): value
-        for key, value in stored.items()
-    }
+    restored = {}
+    for key, value in stored.items():
+        kind = kinds.get(key, "str") if has_mixed_keys else kinds
+        restored[from_text(key, kind)] = value
     if len(restored) != len(stored):
         raise ValueError("Two keys are equal.")
     return restored
