@@ -1,4 +1,13 @@
-"""What a release declares about its tasks. See `releases/`."""
+"""
+Describe this code's tasks for `releases/`, which stores them so that processes with other code can read them.
+
+A `Declaration` has a module and *terms*, which are JSON. There are three kinds:
+
+    kind        name                 terms
+    TASKS       the task's path      its rules, such as {"limit": {"key": true, "to": 4, ...}}
+    SIGNATURES  the task's path      its parameters
+    MODULES     the module's name    the queues of its tasks, such as {"queues": ["default"]}
+"""
 
 from __future__ import annotations
 
@@ -19,11 +28,12 @@ from django_pgbus.tasks.registry import task_modules, task_rules
 
 def _declared() -> dict[str, Declaration]:
     """Return the imported tasks. The terms of each are its rules, by option."""
-    options = list(task_rules.items())
-    return {
-        path: Declaration(module, {option: _terms(by_path[path]) for option, by_path in options if path in by_path})
-        for path, module in _imported_tasks().items()
-    }
+    rules_by_option = list(task_rules.items())
+    declarations = {}
+    for path, module in _imported_tasks().items():
+        terms = {option: _terms(rule_by_path[path]) for option, rule_by_path in rules_by_option if path in rule_by_path}
+        declarations[path] = Declaration(module, terms)
+    return declarations
 
 
 def _imported_tasks() -> dict[str, str]:
@@ -32,29 +42,36 @@ def _imported_tasks() -> dict[str, str]:
 
 
 def _terms(rule: Any) -> dict[str, Any]:
-    """Return the terms of a `Rule` as a job stores them. Its "key" is whether it has a key function."""
-    return {**({} if rule.merges_calls else rule.bind("", "").terms()), "key": rule.key is not None}
+    """Return the terms of a `Rule` as a job stores them. "key" is False if the rule uses the task's default key."""
+    # A debounce rule, which merges calls, is not stored with jobs. Any other is bound to a dummy key and name.
+    terms = {} if rule.merges_calls else rule.bind("", "").terms()
+    return {**terms, "key": rule.key is not None}
 
 
 def _resolve(path: str, declaration: Declaration | None) -> str | None:
-    """Return the task's path in this code. A module may be slow to import, so only a default key is worth that."""
+    """Return this code's path for a task that another release declares, and that may have been renamed, or None."""
     assert declaration is not None
-    has_default_key = "debounce" in declaration.terms or any(not rule["key"] for rule in declaration.terms.values())
-    task = task_at(path) if has_default_key or declaration.module in sys.modules else None
+    # A default key is made from the task's first path, and so is every debounce key. Only these depend on noticing a
+    # rename, so no other task is worth a module's import, which may be slow.
+    has_default_key = "debounce" in declaration.terms or any(not terms["key"] for terms in declaration.terms.values())
+    if not has_default_key and declaration.module not in sys.modules:
+        return None
+    task = task_at(path)
     return None if task is None else task.module_path
 
 
 def _declared_signatures() -> dict[str, Declaration]:
     """Return the parameters of the imported tasks, so that a call can wait for code that accepts it."""
-    found = {}
-    for signatures in features.attributes("declarations", "signatures"):
-        found.update(signatures())
+    declarations = {}
+    for signatures_of_feature in features.attributes("declarations", "signatures"):
+        declarations.update(signatures_of_feature())
     for path, module in _imported_tasks().items():
         with contextlib.suppress(ImportError, TypeError, ValueError):  # A worker could not check this task's calls.
             task = import_task(path)
             signature = read_signature(task.func, follow_wrapped=False)
-            found[path] = Declaration(module, call_shapes.terms_of(signature, takes_context=bool(task.takes_context)))
-    return found
+            terms = call_shapes.terms_of(signature, takes_context=bool(task.takes_context))
+            declarations[path] = Declaration(module, terms)
+    return declarations
 
 
 def _declared_modules() -> dict[str, Declaration]:
@@ -63,8 +80,8 @@ def _declared_modules() -> dict[str, Declaration]:
 
     The declarations name no module, which keeps them out of the hash in `Release.core`.
     """
-    of_apps = (f"{app.name}.tasks" for app in apps.get_app_configs())
-    queues: dict[str, set[str]] = {module: set() for module in of_apps if module in sys.modules}
+    app_task_modules = (f"{app.name}.tasks" for app in apps.get_app_configs())
+    queues: dict[str, set[str]] = {module: set() for module in app_task_modules if module in sys.modules}
     for path, module in _imported_tasks().items():
         with contextlib.suppress(ImportError):
             queues.setdefault(module, set()).add(import_task(path).queue_name)

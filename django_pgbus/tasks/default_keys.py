@@ -7,6 +7,7 @@ from django.apps import apps
 from django_pgbus.compat import AnyTask
 from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.releases import first_names, known
+from django_pgbus.releases.kinds import Declaration
 from django_pgbus.tasks.declarations import TASKS
 from django_pgbus.tasks.registry import task_modules
 
@@ -14,13 +15,15 @@ from django_pgbus.tasks.registry import task_modules
 def of(task: AnyTask) -> str:
     """Return the task's default key. The first call in a process runs one statement."""
     path = task.module_path
-    return first_names.of(TASKS, path) if path in task_modules else path  # A Celery task has a name instead.
+    if path not in task_modules:  # A Celery task has a name instead of a path.
+        return path
+    return first_names.of(TASKS, path)
 
 
 def prepare(task: AnyTask) -> None:
     """Look up the task's default key if a rule needs it, so that describing its jobs runs no SQL."""
     for rule in getattr(task, "rules", ()):
-        if rule.key is None or rule.merges_calls:
+        if rule.key is None or rule.merges_calls:  # A debounce key always includes the default key.
             of(task)
 
 
@@ -31,14 +34,25 @@ def meant_by(key: str, option: str | None = None) -> str:
     With `option`, the task's rule of that kind must use the default key. Nothing is imported for a key that is not the path
     of a known task, because keys may come from users.
     """
-    if isinstance(key, StoredKey):
+    if isinstance(key, StoredKey):  # It was read from the database, so it is a key already.
         return key
-    if is_imported := key in task_modules:
-        found = TASKS.declared().get(key)
-    elif known.is_in_apps(key.rpartition(".")[0], (config.name for config in apps.get_app_configs())):
-        found = first_names.view().names(TASKS.name).get(key)
-    else:
+
+    if key in task_modules:  # This process has imported the task.
+        declaration = TASKS.declared().get(key)
+        if declaration is not None and _uses_default_key(declaration, option):
+            return first_names.of(TASKS, key)
         return key
-    if found is None or not any(not terms["key"] for name, terms in found.terms.items() if option in {None, name}):
-        return key
-    return first_names.of(TASKS, key) if is_imported else found.first_name or key
+
+    # A task that this process has not imported may be known from a stored release.
+    module = key.rpartition(".")[0]
+    if known.is_in_apps(module, (config.name for config in apps.get_app_configs())):
+        declaration = first_names.view().names(TASKS.name).get(key)
+        if declaration is not None and _uses_default_key(declaration, option):
+            return declaration.first_name or key
+    return key
+
+
+def _uses_default_key(declaration: Declaration, option: str | None) -> bool:
+    """Return whether the task's rule for `option`, or with None any of its rules, was declared without a key."""
+    # The terms look like {"limit": {"key": False, "to": 4}}, where "key" is whether the rule has its own.
+    return any(not terms["key"] for name, terms in declaration.terms.items() if option in {None, name})

@@ -43,11 +43,12 @@ def _update_reloaders() -> None:
 
 
 def _files_of(error: BaseException | None) -> Iterator[str]:
-    seen = set()
-    while error is not None and id(error) not in seen:
-        seen.add(id(error))
+    """Yield the files in the tracebacks of an error and of its causes."""
+    seen_ids = set()  # The causes may form a cycle.
+    while error is not None and id(error) not in seen_ids:
+        seen_ids.add(id(error))
         names = [entry.filename for entry in traceback.extract_tb(error.__traceback__)]
         if isinstance(error, SyntaxError) and error.filename:  # That file never ran, so the traceback lacks it.
             names.append(str(error.filename))
-        yield from (name for name in names if not name.startswith("<"))
+        yield from (name for name in names if not name.startswith("<"))  # "<frozen importlib...>" is not a file.
         error = error.__cause__ or error.__context__

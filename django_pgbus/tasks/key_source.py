@@ -9,24 +9,30 @@ from collections.abc import Callable
 from inspect import Signature
 from typing import Any, Final
 
-from django_pgbus.tasks.key_arguments import other_defaults
+from django_pgbus.tasks.key_mistakes import names_with_other_default
 
+# A function that calls one of these may read a parameter without naming it.
 _READ_ANY_VARIABLE: Final = {"locals", "vars", "eval"}
 
 
-def align_unused_defaults(function: Callable[..., Any], wanted: Signature, offered: Signature) -> Signature:
-    """Return the function's signature `wanted`, with the task's default for each optional parameter that it never uses."""
-    parameters = dict(wanted.parameters)
-    for name in other_defaults(wanted, offered):
+def align_unused_defaults(
+    function: Callable[..., Any], key_signature: Signature, task_signature: Signature
+) -> Signature:
+    """Return the key function's signature, with the task's default for each optional parameter that it never uses."""
+    parameters = dict(key_signature.parameters)
+    for name in names_with_other_default(key_signature, task_signature):
         if _is_unused(function, name):
-            parameters[name] = parameters[name].replace(default=offered.parameters[name].default)
-    return wanted.replace(parameters=list(parameters.values()))
+            parameters[name] = parameters[name].replace(default=task_signature.parameters[name].default)
+    return key_signature.replace(parameters=list(parameters.values()))
 
 
 def _is_unused(function: Callable[..., Any], parameter: str) -> bool:
+    """Return whether the function's source shows that it never reads the parameter."""
     definitions = _definitions(function)
-    names = {node.id for definition in definitions for node in ast.walk(definition) if isinstance(node, ast.Name)}
-    return bool(definitions) and names.isdisjoint({parameter, *_READ_ANY_VARIABLE})
+    if not definitions:
+        return False
+    used_names = {node.id for definition in definitions for node in ast.walk(definition) if isinstance(node, ast.Name)}
+    return used_names.isdisjoint({parameter, *_READ_ANY_VARIABLE})
 
 
 def _definitions(function: Callable[..., Any]) -> list[ast.AST]:

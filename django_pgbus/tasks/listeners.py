@@ -23,7 +23,7 @@ _log: Final[logging.Logger] = task_signals.logger
 
 def _if_unpatched(method: Any) -> Any:
     """Return `method` if it is the logging module's original, else None. A wrapper can copy its name but not its code."""
-    logging_file = logging.Logger.getEffectiveLevel.__code__.co_filename
+    logging_file = logging.Logger.getEffectiveLevel.__code__.co_filename  # Any unpatched method would do.
     return method if type(method) is FunctionType and method.__code__.co_filename == logging_file else None
 
 
@@ -32,12 +32,14 @@ _ORIGINAL_CALL_HANDLERS: Final = _if_unpatched(logging.Logger.callHandlers)
 
 def _django_receivers(signal: Signal) -> list[Any]:
     """Return the entries of `signal.receivers` that Django added. Their layout varies between Django versions."""
-    own = []
+    entries = []
     for entry in signal.receivers:
-        receiver = entry[1]() if isinstance(entry[1], weakref.ReferenceType) else entry[1]
+        receiver = entry[1]  # An entry is a tuple that starts with a lookup key and the receiver.
+        if isinstance(receiver, weakref.ReferenceType):
+            receiver = receiver()
         if getattr(receiver, "__module__", None) == task_signals.__name__:
-            own.append(entry)
-    return own
+            entries.append(entry)
+    return entries
 
 
 _django_entries: Final = {signal: _django_receivers(signal) for signal in (task_enqueued, task_started, task_finished)}
@@ -63,13 +65,15 @@ def _is_written(level: int) -> bool:
     if _log.filters or type(_log).callHandlers is not _ORIGINAL_CALL_HANDLERS:
         return True
     logger: logging.Logger | None = _log
-    handler = None
+    has_handler = False
     while logger is not None:
         for handler in logger.handlers:
+            has_handler = True
             if level >= handler.level and (settings.DEBUG or not asks_for_debug(handler)):
                 return True
         logger = logger.parent if logger.propagate else None
-    return handler is None and logging.lastResort is not None and level >= logging.lastResort.level
+    # Python gives a record to `lastResort` only if it has found no handler at all.
+    return not has_handler and logging.lastResort is not None and level >= logging.lastResort.level
 
 
 def asks_for_debug(handler: logging.Handler) -> bool:

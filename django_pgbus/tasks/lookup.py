@@ -1,4 +1,8 @@
-"""Import a task by its dotted path, and check at enqueue time that a worker will be able to."""
+"""
+Import the project's code: a task by its dotted path, and the modules in which apps declare handlers or streams.
+
+An enqueue checks here that a worker will be able to import its task.
+"""
 
 from __future__ import annotations
 
@@ -24,18 +28,18 @@ def find_task(path: str) -> AnyTask:
     try:
         return import_task(path)
     except ImportError:
-        for find in features.attributes("lookup", "find_task"):
-            if (found := find(path)) is not None:
-                return cast("AnyTask", found)
+        for find_in_feature in features.attributes("lookup", "find_task"):  # such as the Celery tasks, by name
+            if (task := find_in_feature(path)) is not None:
+                return cast("AnyTask", task)
         raise
 
 
 def import_task(path: str) -> AnyTask:
     """Return the task at a dotted path. Raises ImportError if the path does not lead to a task."""
-    found = imported(path, "task")
-    if not isinstance(found, Task):
-        raise ImportError(f"The task {path} cannot be run: expected a task at that path, got {type(found).__name__}.")
-    return found
+    target = imported(path, "task")
+    if not isinstance(target, Task):
+        raise ImportError(f"The task {path} cannot be run: expected a task at that path, got {type(target).__name__}.")
+    return target
 
 
 def task_at(path: str) -> AnyTask | None:
@@ -48,10 +52,10 @@ def task_at(path: str) -> AnyTask | None:
 
 def loaded_task(module: str, path: str) -> AnyTask | None:
     """Return the task at a dotted path in `module`, or None. This imports nothing."""
-    found: Any = sys.modules.get(module)
+    target: Any = sys.modules.get(module)
     for name in path.removeprefix(f"{module}.").split("."):
-        found = getattr(found, name, None)
-    return found if issubclass(type(found), Task) else None  # isinstance() would evaluate lazy objects.
+        target = getattr(target, name, None)
+    return target if issubclass(type(target), Task) else None  # isinstance() would evaluate lazy objects.
 
 
 def imported(path: str, what: str) -> Any:
@@ -59,22 +63,24 @@ def imported(path: str, what: str) -> Any:
     names = path.split(".")
     if len(names) < 2 or not all(name.isidentifier() for name in names):
         raise ImportError(f"{short_repr(path)} is not the path of a {what}.")
-    for cut in range(len(names) - 1, 0, -1):
-        module_name, rest = ".".join(names[:cut]), names[cut:]
+    # Try the longest module name first. "shop.tasks.Orders.charge" is `Orders.charge` in the module "shop.tasks".
+    for module_length in range(len(names) - 1, 0, -1):
+        module_name = ".".join(names[:module_length])
         try:
-            found: Any = import_module(module_name)
+            target: Any = import_module(module_name)
         except ModuleNotFoundError as error:
-            if error.name is None or not f"{module_name}.".startswith(f"{error.name}."):
-                raise  # The module exists, but one of its own imports is missing.
-            continue  # Try a shorter module name: the path may go through a class.
-        for name in rest:
+            lacks_module_or_parent = error.name is not None and f"{module_name}.".startswith(f"{error.name}.")
+            if lacks_module_or_parent:
+                continue
+            raise  # The module exists, but one of its own imports is missing.
+        for name in names[module_length:]:
             try:
-                found = getattr(found, name)
+                target = getattr(target, name)
             except AttributeError:
                 raise ImportError(
                     f"The {what} {shorten(path, 500)} cannot be imported: {module_name} has no {short_repr(name)}."
                 ) from None
-        return found
+        return target
     raise ImportError(f"The {what} {shorten(path, 500)} cannot be imported: no module named {short_repr(names[0])}.")
 
 
@@ -83,14 +89,20 @@ def checked_path(task: AnyTask) -> str:
     func = task.func
     if func.__module__ == "__main__":
         raise InvalidTask(f"Workers cannot import {func.__name__!r} from a script: move the task into a module.")
-    found: Any = sys.modules.get(func.__module__)
+    target: Any = sys.modules.get(func.__module__)
     for name in func.__qualname__.split("."):
-        found = getattr(found, name, None)
-    if isinstance(found, Task) and found.func is func:
+        target = getattr(target, name, None)
+    if isinstance(target, Task) and target.func is func:
         return task.module_path
-    there = "nothing" if found is None else "another task" if isinstance(found, Task) else f"a {type(found).__name__}"
+
+    if target is None:
+        description = "nothing"
+    elif isinstance(target, Task):
+        description = "another task"
+    else:
+        description = f"a {type(target).__name__}"
     raise InvalidTask(
-        f"Workers import this task from {task.module_path}, but would find {there} there. "
+        f"Workers import this task from {task.module_path}, but would find {description} there. "
         f"Assign the task to the name of its function, {func.__name__!r}."
     )
 
@@ -118,17 +130,19 @@ def become_worker() -> None:
 def as_worker() -> Iterator[None]:
     """Make `is_worker()` true in the block, for a command whose process may go on, as in a test."""
     global _is_worker
-    before, _is_worker = _is_worker, True
+    was_worker = _is_worker
+    _is_worker = True
     try:
         yield
     finally:
-        _is_worker = before
+        _is_worker = was_worker
 
 
 def checks_import_tasks() -> bool:
     """Return whether the system checks import the task modules. Most commands skip this, because it can be slow."""
-    command = "".join(sys.argv[1:2])
-    return command not in get_commands() or command in {"check", "runserver", "shell"}
+    command = sys.argv[1] if len(sys.argv) > 1 else ""
+    is_management_command = command in get_commands()
+    return not is_management_command or command in {"check", "runserver", "shell"}
 
 
 def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) -> dict[str, Exception]:
@@ -137,7 +151,7 @@ def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) 
 
     A failed import does not stop the others. It sends the `handlers_not_loaded` signal, unless `send_signal` is false.
     """
-    failed: dict[str, Exception] = {}
+    errors: dict[str, Exception] = {}
     for app in apps.get_app_configs():
         for module in modules:
             if app.module is None or not module_has_submodule(app.module, module):
@@ -149,14 +163,15 @@ def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) 
                 raise
             except BaseException as error:  # Importing runs the project's code, which may call sys.exit().
                 failed_imports.watch(error)
-                failed[name] = (
-                    error if isinstance(error, Exception) else ImportError(f"Importing the module raised {error!r}.")
-                )
+                if isinstance(error, Exception):
+                    errors[name] = error
+                else:
+                    errors[name] = ImportError(f"Importing the module raised {error!r}.")
                 if send_signal:
                     signals.handlers_not_loaded.send_robust(
-                        sender=None, app=app.name, module=module, exception=failed[name]
+                        sender=None, app=app.name, module=module, exception=errors[name]
                     )
-    return failed
+    return errors
 
 
 def is_missing(task: AnyTask) -> bool:
@@ -171,7 +186,9 @@ def missing_function(path: str) -> Callable[..., Any]:
     def missing(*args: Any, **kwargs: Any) -> Any:
         raise ImportError(f"The task {path} cannot be imported.")
 
-    missing.__module__, _, missing.__name__ = path.rpartition(".")
-    missing.__qualname__ = missing.__name__
+    module, _, name = path.rpartition(".")
+    missing.__module__ = module
+    missing.__name__ = name
+    missing.__qualname__ = name
     missing.pgbus_missing = True  # type: ignore[attr-defined]
     return missing

@@ -7,16 +7,15 @@ cannot be imported, its `sensitive` option is unknown, so all of its arguments a
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from itertools import chain, repeat
-from typing import TYPE_CHECKING, Any, NoReturn
+from inspect import Parameter
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.signatures import read_signature
-from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
+from django_pgbus.tasks.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import MASK as MASK
@@ -48,32 +47,37 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     """Return (args, kwargs) with the sensitive arguments masked, whether they were passed by position or by keyword."""
     if is_missing(task):
         return [MASK] * len(args), dict.fromkeys(kwargs, MASK)
-    hidden = policy_of(task).sensitive
-    if not hidden:
+    sensitive = policy_of(task).sensitive
+    if not sensitive:
         return list(args), dict(kwargs)
-    positional, rest, named, others = parameters_of(task.func, task.takes_context)
-    names = [*positional[: len(args)], *[rest] * (len(args) - len(positional))]
+    parameters = parameters_of(task.func, task.takes_context)
+
     if has_injected_arguments(task, args, kwargs):
-        # Mask all positional arguments, because any of them may be the sensitive one.
-        names = [next(iter(hidden))] * len(args)
-    return (
-        [MASK if name in hidden else value for name, value in zip(names, args, strict=True)],
-        {
-            name: MASK if name in hidden or (others in hidden and name not in named) else value
-            for name, value in kwargs.items()
-        },
-    )
+        masked_args = [MASK] * len(args)  # Any of them may be the sensitive one.
+    else:
+        names = parameters.names_by_position(len(args))
+        masked_args = [MASK if name in sensitive else value for name, value in zip(names, args, strict=True)]
+
+    masked_kwargs = {}
+    for name, value in kwargs.items():
+        is_in_sensitive_kwargs = parameters.var_keyword in sensitive and name not in parameters.names
+        masked_kwargs[name] = MASK if name in sensitive or is_in_sensitive_kwargs else value
+    return masked_args, masked_kwargs
 
 
 def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
     """Return the values of the sensitive arguments of one call, and the defaults of their parameters."""
-    if not (hidden := policy_of(task).sensitive):
+    sensitive = policy_of(task).sensitive
+    if not sensitive:
         return []
-    shown_args, shown_kwargs = masked(task, args, kwargs)
-    pairs = [*zip(shown_args, args, strict=True), *((shown_kwargs[name], kwargs[name]) for name in kwargs)]
-    secrets = [value for shown, value in pairs if shown is MASK]
-    for func in (task.func, *(rule.key for rule in getattr(task, "rules", ()) if callable(rule.key))):
-        secrets += [value for name, value in _defaults_of(func) if name in hidden]
+    masked_args, masked_kwargs = masked(task, args, kwargs)
+    secrets = [value for value, masked_value in zip(args, masked_args, strict=True) if masked_value is MASK]
+    secrets += [value for name, value in kwargs.items() if masked_kwargs[name] is MASK]
+
+    # A key function may have its own default for a sensitive parameter.
+    key_functions = [rule.key for rule in getattr(task, "rules", ()) if callable(rule.key)]
+    for func in (task.func, *key_functions):
+        secrets += [default for name, default in _defaults_of(func) if name in sensitive]
     return secrets
 
 
@@ -89,9 +93,13 @@ def receiving_secrets(
     task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any], scrub: Callable[[str], str]
 ) -> tuple[str, ...]:
     """Return the parameters whose values contain something that `scrub` masks. "*" stands for those of unknown name."""
-    positional, rest = ([], "") if task is None else parameters_of(task.func, task.takes_context)[:2]
-    named = [*zip(chain(positional, repeat(rest or "*")), args, strict=False), *kwargs.items()]
-    return tuple(dict.fromkeys(name for name, value in named if value_without(value, scrub) != value))
+    names = [""] * len(args)
+    if task is not None:
+        names = parameters_of(task.func, task.takes_context).names_by_position(len(args))
+    arguments = [(name or "*", value) for name, value in zip(names, args, strict=True)]
+    arguments += kwargs.items()
+    names_with_secrets = [name for name, value in arguments if value_without(value, scrub) != value]
+    return tuple(dict.fromkeys(names_with_secrets))  # Several arguments can have the name of *args.
 
 
 def scrubbed(text: str, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
@@ -115,6 +123,7 @@ def value_without(value: Any, scrub: Callable[[str], str]) -> Any:
             return scrub(value)
         case bool() | None:
             return value
+    # A number cannot be masked in part, so all of it is replaced.
     return value if scrub(str(value)) == str(value) else MASK
 
 
@@ -126,23 +135,41 @@ def has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[s
     """Return whether a decorator changes the arguments, so that a position does not identify a parameter."""
     if not hasattr(task.func, "__wrapped__"):
         return False
+    context_args = [None] if task.takes_context else []
     try:
-        read_signature(task.func).bind(*[None] * bool(task.takes_context), *args, **kwargs)
-    except TypeError:
+        read_signature(task.func).bind(*context_args, *args, **kwargs)
+    except TypeError:  # The function inside the decorators would not accept the call as it is.
         return True
     return False
 
 
+class ParameterNames(NamedTuple):
+    """The parameters of a task, without its context. The examples are for `charge(order, *items, token, **options)`."""
+
+    positional: list[str]  # ["order"]
+    var_positional: str  # "items", or "" if there is none
+    names: set[str]  # all four
+    var_keyword: str  # "options", or "" if there is none
+
+    def names_by_position(self, count: int) -> list[str]:
+        """Return the parameter that receives each of `count` positional arguments."""
+        surplus = count - len(self.positional)
+        return self.positional[:count] + [self.var_positional] * surplus
+
+
 @lru_cache(maxsize=512)
-def parameters_of(func: Callable[..., Any], takes_context: bool) -> tuple[list[str], str, set[str], str]:  # noqa: FBT001
-    """Return the positional parameter names, the name of *args, all parameter names, and the name of **kwargs."""
-    parameters = list(read_signature(func).parameters.values())[1 if takes_context else 0 :]
-    by_position = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-    return (
-        [parameter.name for parameter in parameters if parameter.kind in by_position],
-        next((p.name for p in parameters if p.kind is p.VAR_POSITIONAL), ""),
-        {parameter.name for parameter in parameters},
-        next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), ""),
+def parameters_of(func: Callable[..., Any], takes_context: bool) -> ParameterNames:  # noqa: FBT001
+    """Return the names of the parameters that the callers of a task's function can pass."""
+    parameters = list(read_signature(func).parameters.values())
+    if takes_context:
+        parameters = parameters[1:]
+    positional_kinds = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+    name_by_kind = {parameter.kind: parameter.name for parameter in parameters}
+    return ParameterNames(
+        positional=[parameter.name for parameter in parameters if parameter.kind in positional_kinds],
+        var_positional=name_by_kind.get(Parameter.VAR_POSITIONAL, ""),
+        names={parameter.name for parameter in parameters},
+        var_keyword=name_by_kind.get(Parameter.VAR_KEYWORD, ""),
     )
 
 
@@ -155,8 +182,9 @@ def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
         return []
     match body:
         case dict():
-            inner = [secret for value in body.values() for secret in secrets_in(value, names)]
-            return [value for key, value in body.items() if key in names] + inner
+            own_secrets = [value for key, value in body.items() if key in names]
+            nested_secrets = [secret for value in body.values() for secret in secrets_in(value, names)]
+            return own_secrets + nested_secrets
         case list():
             return [secret for value in body for secret in secrets_in(value, names)]
     return []

@@ -1,8 +1,13 @@
-"""Validate the option `on_failure`, and describe its task for storage with a job. `failure_tasks/` enqueues that task."""
+"""
+Validate the option `on_failure`, and describe its task for storage with a job.
+
+With `@task(on_failure=refund)`, `refund` is the *failure task*. If a job ends without success, `failure_tasks/` enqueues
+that task with the same arguments.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import lru_cache
 from inspect import Parameter
@@ -15,10 +20,11 @@ from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.reprs import short_repr
 from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.policy import PREFIX
+from django_pgbus.tasks.policy import STEP_PREFIX
 
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _BY_NAME: Final = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
+_VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)  # *args and **kwargs
 
 
 def task_of(task: AnyTask | None) -> Any:
@@ -28,51 +34,64 @@ def task_of(task: AnyTask | None) -> Any:
 
 def validate(task: AnyTask) -> None:
     """Raise InvalidTask unless `on_failure` is None, or a task that can follow every call of `task`."""
-    if (follower := task_of(task)) is None:
+    failure_task = task_of(task)
+    if failure_task is None:
         return
     where = f"on_failure of {task.func.__name__}()"
-    if not isinstance(follower, Task):
+    if not isinstance(failure_task, Task):
         raise InvalidTask(
-            f"{where} must be a task, got {short_repr(follower)}. Decorate a function that takes the same arguments "
+            f"{where} must be a task, got {short_repr(failure_task)}. Decorate a function that takes the same arguments "
             "with @task, and pass that."
         )
-    if _uses_pgbus(task) and not _uses_pgbus(follower):
+    if _uses_pgbus(task) and not _uses_pgbus(failure_task):
         raise InvalidTask(
-            f"{where} must use PgbusBackend, got a task of the backend {follower.backend!r}. Change its `backend` option."
+            f"{where} must use PgbusBackend, got a task of the backend {failure_task.backend!r}. "
+            "Change its `backend` option."
         )
-    if isinstance(follower.run_after, datetime):
+    if isinstance(failure_task.run_after, datetime):
         raise InvalidTask(f"{where}: run_after must be a timedelta, counted from the end of the job, got a datetime.")
-    if problem := _misfit(task.func, int(task.takes_context), follower.func, int(follower.takes_context)):
+    if problem := _misfit(task.func, int(task.takes_context), failure_task.func, int(failure_task.takes_context)):
         raise InvalidTask(
-            f"{where} must accept the same arguments, but {follower.func.__name__}() does not ({problem}). Give it the "
-            "same parameters and defaults, or add *args and **kwargs."
+            f"{where} must accept the same arguments, but {failure_task.func.__name__}() does not ({problem}). "
+            "Give it the same parameters and defaults, or add *args and **kwargs."
         )
 
 
 def _uses_pgbus(task: AnyTask) -> bool:
+    """Return whether the task's backend is a PgbusBackend, which this module cannot import."""
     return hasattr(task.get_backend().task_class, "on_failure")
 
 
 @lru_cache(maxsize=1024)  # Each using() validates the task again.
-def _misfit(func: Callable[..., Any], skipped: int, follower: Callable[..., Any], leading: int) -> str | None:
-    """Return why `follower` refuses a call that `func` accepts, or None. The numbers count their context parameters."""
-    parameters = _parameters(func)[skipped:]
-    stars = [parameter for parameter in parameters if parameter.kind not in {*_BY_POSITION, *_BY_NAME}]
-    if stars and hasattr(func, "__wrapped__"):  # A decorator may add or remove arguments, so the calls are unknown.
-        return None
-    kinds = {parameter.kind for parameter in _parameters(follower)}
-    if lacked := [parameter for parameter in stars if parameter.kind not in kinds]:
-        return f"it lacks {lacked[0]}"
-    # For each number of positional arguments, try the calls with the fewest and the most keywords.
-    for count in range(sum(parameter.kind in _BY_POSITION for parameter in parameters) + 1):
-        rest = [parameter for parameter in parameters[count:] if parameter.kind in _BY_NAME]
-        for names in (
-            [parameter.name for parameter in rest if parameter.default is parameter.empty],
-            [parameter.name for parameter in rest],
-        ):
-            if not call_error(func, skipped + count, names) and (error := call_error(follower, leading + count, names)):
-                return error
+def _misfit(
+    func: Callable[..., Any], context_count: int, failure_func: Callable[..., Any], failure_context_count: int
+) -> str | None:
+    """Return why `failure_func` refuses a call that `func` accepts, or None. A count is 1 with `takes_context`, else 0."""
+    parameters = _parameters(func)[context_count:]
+    variadic_parameters = [parameter for parameter in parameters if parameter.kind in _VARIADIC]
+    if variadic_parameters and hasattr(func, "__wrapped__"):
+        return None  # This is a decorator's wrapper, which may add or remove arguments, so the calls are unknown.
+
+    failure_kinds = {parameter.kind for parameter in _parameters(failure_func)}
+    for parameter in variadic_parameters:
+        if parameter.kind not in failure_kinds:
+            return f"it lacks {parameter}"
+
+    for positional_count, keywords in _sample_calls(parameters):
+        if call_error(func, context_count + positional_count, keywords):
+            continue  # The task itself refuses this call.
+        if error := call_error(failure_func, failure_context_count + positional_count, keywords):
+            return error
     return None
+
+
+def _sample_calls(parameters: list[Parameter]) -> Iterator[tuple[int, list[str]]]:
+    """Yield each number of positional arguments twice: with the fewest keywords that complete the call, and the most."""
+    most_positional = sum(parameter.kind in _BY_POSITION for parameter in parameters)
+    for positional_count in range(most_positional + 1):
+        remaining = [parameter for parameter in parameters[positional_count:] if parameter.kind in _BY_NAME]
+        yield positional_count, [parameter.name for parameter in remaining if parameter.default is parameter.empty]
+        yield positional_count, [parameter.name for parameter in remaining]
 
 
 def _parameters(func: Callable[..., Any]) -> list[Parameter]:
@@ -81,32 +100,38 @@ def _parameters(func: Callable[..., Any]) -> list[Parameter]:
 
 def described(task: AnyTask | None) -> FailureTask | None:
     """Return the `on_failure` task as it is stored with a job of `task`, or None if it has none."""
-    if task is None or (follower := task_of(task)) is None:
+    failure_task = task_of(task)
+    if task is None or failure_task is None:
         return None
-    options: dict[str, Any] = to_store(follower, follower.run_after)
-    if sensitive := _inherited_secrets(task, follower):
+    options: dict[str, Any] = to_store(failure_task, failure_task.run_after)
+    if sensitive := _inherited_secrets(task, failure_task):
         options["sensitive"] = sensitive
     # The worker that claims the job binds its rules, so that no key function runs in the transaction that ends a job.
-    requires = frozenset({UNBOUND_RULES} if getattr(follower, "rules", ()) else ())
+    requires = frozenset({UNBOUND_RULES} if getattr(failure_task, "rules", ()) else ())
+    constraints = Constraints(requires=requires, on_failure=described(failure_task))  # It may have a failure task too.
     return FailureTask(
-        task=follower.module_path,
-        queue=follower.queue_name,
-        priority=int(follower.priority),
-        backend=follower.backend,
-        due_in=follower.run_after.total_seconds() if follower.run_after else 0.0,
+        task=failure_task.module_path,
+        queue=failure_task.queue_name,
+        priority=int(failure_task.priority),
+        backend=failure_task.backend,
+        due_in=failure_task.run_after.total_seconds() if failure_task.run_after else 0.0,
         options=options,
-        constraints=Constraints(requires=requires, on_failure=described(follower)).text(),
+        constraints=constraints.text(),
     )
 
 
-def _inherited_secrets(task: AnyTask, follower: AnyTask) -> list[str]:
-    """Return the parameters of `follower` to mask. That is all of them if a secret may arrive under another name."""
-    names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(PREFIX)]
-    if names and _layout(task.func, int(task.takes_context)) != _layout(follower.func, int(follower.takes_context)):
-        return ["*"]
-    return names
+def _inherited_secrets(task: AnyTask, failure_task: AnyTask) -> list[str]:
+    """Return the parameters of `failure_task` to mask, or ["*"] for all if a secret may arrive under another name."""
+    names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(STEP_PREFIX)]
+    if not names:
+        return []
+    layout = _layout(task.func, int(task.takes_context))
+    failure_layout = _layout(failure_task.func, int(failure_task.takes_context))
+    return names if layout == failure_layout else ["*"]
 
 
 @lru_cache(maxsize=1024)  # Each enqueue describes the task again.
-def _layout(func: Callable[..., Any], skipped: int) -> list[tuple[str, int]]:
-    return [(parameter.name, parameter.kind) for parameter in list(read_signature(func).parameters.values())[skipped:]]
+def _layout(func: Callable[..., Any], context_count: int) -> list[tuple[str, int]]:
+    """Return the name and kind of each parameter after the context."""
+    parameters = list(read_signature(func).parameters.values())
+    return [(parameter.name, parameter.kind) for parameter in parameters[context_count:]]

@@ -46,15 +46,19 @@ def restore_method(task: Any, name: str) -> None:
 
 def replacement(task: Any, name: str) -> Callable[..., Any] | None:
     """Return what replaces this method on `task`, or else on another copy of the same task, or None."""
-    for patched_task in (patched.get(id(task)), *patched.values()):
-        if patched_task is not None and patched_task.func is task.func and name in vars(patched_task):
-            return vars(patched_task)[name]  # type: ignore[no-any-return]
+    candidates = list(patched.values())
+    if id(task) in patched:
+        candidates.insert(0, task)
+    for candidate in candidates:
+        is_same_task = candidate.func is task.func
+        if is_same_task and name in vars(candidate):
+            return vars(candidate)[name]  # type: ignore[no-any-return]
     return None
 
 
-def shared(task: Any, name: str) -> Callable[..., Any] | None:
+def replacement_on_copy(task: Any, name: str) -> Callable[..., Any] | None:
     """
-    Return the replacement that the real method of `task` must call instead, or None.
+    Return the replacement on another copy of `task`, which the real method must call instead, or None.
 
     If `task` has a replacement of its own, then a spy has called the real method, which must run.
     """

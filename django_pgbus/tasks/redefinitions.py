@@ -1,4 +1,9 @@
-"""Find the handlers whose name a later function of their module has taken. Workers look a handler up by that name."""
+"""
+Find the handlers whose name a later function of their module has taken.
+
+Say a module defines two handlers that are both named `ship`. Workers look a handler up by its dotted path, so they would
+find only the second. A reload of the module also declares each handler again, but does not count.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ class _Definition:
 
     function: Callable[..., Any]  # without its decorators
     module: str
-    spec: object
+    spec: object  # the module's `__spec__` at that time, which shows a later reload
     has_namesake: bool = False  # whether another handler was declared at that path
 
 
@@ -36,16 +41,20 @@ class Definitions:
 
     def is_redefined(self, path: str) -> bool:
         """Return whether the path leads to a later definition instead of its first handler. This imports nothing."""
-        if (first := self._current(path)) is None:
+        first = self._current(path)
+        if first is None:
             return False
         qualname = path.removeprefix(f"{first.module}.")
-        found: Any = sys.modules.get(first.module)
+        target: Any = sys.modules.get(first.module)
         for name in qualname.split("."):
-            found = getattr(found, name, None)
-        if found is None or inspect.unwrap(found) is first.function:
+            target = getattr(target, name, None)
+        if target is None or inspect.unwrap(target) is first.function:
             return False
-        # Anything else at the path is a decorator's result: a wrapper with its own name, or a rebuilt class.
-        return first.has_namesake or (inspect.isfunction(found) and found.__qualname__ == qualname)
+        if first.has_namesake:
+            return True
+        # A function that was defined with this name is a later definition, although it is no handler. Anything else is a
+        # decorator's result: a wrapper with its own name, or a rebuilt class.
+        return inspect.isfunction(target) and target.__qualname__ == qualname
 
     def _current(self, path: str) -> _Definition | None:
         """Return the first definition at this path, unless its module has been reloaded since."""

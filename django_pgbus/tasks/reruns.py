@@ -1,7 +1,9 @@
 """
 Find the reruns of a task's call. For the jobs of event handlers, see `events/reruns.py`.
 
-A job and all its reruns make the same *call*, which is known by the id of the job that made it first.
+A *rerun* is a new job with which an operator runs a finished job again. A job and all its reruns make the same *call*,
+which is known by the id of the job that made it first. If job 7 is rerun as 9, and 9 as 12, all three make call 7. The
+action "Run again" uses this to repeat each call only once.
 """
 
 from __future__ import annotations
@@ -28,18 +30,21 @@ def call_of(job: JobDetails) -> int:
 
 def calls_rerun_since(jobs: Sequence[JobDetails], since: datetime, last_id: int) -> set[int]:
     """Return those calls of the jobs that have been run again since that time, when `last_id` was the highest id."""
-    oldest_call = min(map(call_of, jobs))  # No rerun is older than its call, even if `last_id` is unknown and 0.
+    # The statement reads only the jobs above an id. `last_id` is 0 if it is unknown, but no rerun is older than its call.
+    oldest_call = min(map(call_of, jobs))
     reruns = _reruns(sql.RERUNS_AFTER, jobs, last_id=max(last_id, oldest_call))
     return {rerun.first for rerun in reruns if rerun.at >= since.timestamp()}
 
 
 def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
     """Return those calls of the jobs that one of the earlier finished jobs with these ids has made too."""
-    reruns = [job for job in jobs if call_of(job) != job.id]
-    if not (reruns and ids):
+    # No earlier job can have made the call of a job that is not a rerun.
+    rerun_jobs = [job for job in jobs if call_of(job) != job.id]
+    if not rerun_jobs or not ids:
         return set()
-    made_first = set(map(call_of, reruns)).intersection(ids)
-    return made_first | {rerun.first for rerun in _reruns(sql.RERUNS_AMONG, reruns, ids=list(ids))}
+    calls_made_first = {call_of(job) for job in rerun_jobs}.intersection(ids)
+    calls_repeated = {rerun.first for rerun in _reruns(sql.RERUNS_AMONG, rerun_jobs, ids=list(ids))}
+    return calls_made_first | calls_repeated
 
 
 @contextmanager
@@ -69,6 +74,7 @@ def one_request_at_a_time(seen: datetime) -> Iterator[None]:
 
 
 def _reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:
+    """Run a statement that returns the payloads of the reruns of the jobs' calls, and return the mark in each."""
     rows = statement.rows(
         tasks=list({job.task for job in jobs}),
         first_ids=[str(call_of(job)) for job in jobs],

@@ -24,7 +24,7 @@ from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, T
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
-from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
+from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, FoundJobRow
 from django_pgbus.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
@@ -41,7 +41,8 @@ STATUS: Final = {
 }
 
 _WORKER_LOST: Final = f"{WorkerLost.__module__}.{WorkerLost.__qualname__}"
-_MAX_ID: Final = 2**63 - 1
+_MAX_ID: Final = 2**63 - 1  # PostgreSQL's largest bigint
+_MAX_ID_DIGITS: Final = len(str(_MAX_ID))
 When = TypeVar("When", datetime, datetime | None)
 
 
@@ -49,8 +50,13 @@ def parsed_id(result_id: object) -> int | None:
     """Return a job or batch id as an integer, or None if the value is not a valid id."""
     if isinstance(result_id, bool) or not isinstance(result_id, (str, int)):
         return None
-    text = str(result_id) if isinstance(result_id, str) or abs(result_id) <= _MAX_ID else ""
-    if not (text.isascii() and text.isdigit() and len(text) <= 19 and text[0] != "0"):
+    # Check the size before each conversion, because Python refuses to convert a number with thousands of digits.
+    if isinstance(result_id, int) and abs(result_id) > _MAX_ID:
+        return None
+    text = str(result_id)
+    if len(text) > _MAX_ID_DIGITS:
+        return None
+    if not text.isascii() or not text.isdigit() or text.startswith("0"):
         return None
     number = int(text)
     return number if number <= _MAX_ID else None
@@ -99,8 +105,8 @@ def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -
 
 def dropped(task: AnyTask, arguments: Payload, backend: str, error: Exception) -> AnyTaskResult:
     """Return a FAILED result for a job that `on_conflict` dropped at enqueue. Its id is random and cannot be looked up."""
-    result = fresh(task, Enqueued(0, timezone.now()), arguments, backend)
-    object.__setattr__(result, "id", str(uuid.uuid4()))
+    result = fresh(task, Enqueued(id=0, enqueued_at=timezone.now()), arguments, backend)
+    object.__setattr__(result, "id", str(uuid.uuid4()))  # A TaskResult is frozen.
     drop(result, error)
     return result
 
@@ -119,69 +125,77 @@ def _task_error(error: Exception) -> TaskError:
 
 def final_error(reason: str, errors: str | None = None) -> TaskError:
     """Return the last error of a job that was "cancelled", has "expired", or has "failed" with these stored errors."""
+    if reason == "expired":
+        return _task_error(JobExpired())
     if reason != "failed":
-        return _task_error(JobExpired() if reason == "expired" else JobCancelled("The job was cancelled."))
-    return next(reversed(history(errors).errors), _task_error(Exception("The job has no stored error.")))
+        return _task_error(JobCancelled("The job was cancelled."))
+    stored_errors = history(errors).errors
+    return stored_errors[-1] if stored_errors else _task_error(Exception("The job has no stored error."))
 
 
-def stored(found: Any, alias: str) -> AnyTaskResult:
-    """Return the result for a row from `operations.find`. `alias` names the backend that looked it up."""
+def stored(row: Any, alias: str) -> AnyTaskResult:
+    """Return the result for a job's row, as FIND returns it. `alias` names the backend that looked it up."""
     try:
-        args, kwargs = decode_leniently(found.payload)
+        args, kwargs = decode_leniently(row.payload)
     except InvalidPayload:
         args, kwargs = [], {}
-    past = history(found.errors)
+    failures = history(row.errors)
     result = MaskedTaskResult(
-        task=stored_task(found, alias),
-        id=str(found.id),
-        status=_status(found),
-        enqueued_at=project_time(found.enqueued_at),
-        started_at=project_time(past.first_started_at or found.started_at),
-        last_attempted_at=project_time(found.started_at or past.last_started_at),
-        finished_at=project_time(found.finished_at),
+        task=stored_task(row, alias),
+        id=str(row.id),
+        status=_status(row),
+        enqueued_at=project_time(row.enqueued_at),
+        started_at=project_time(failures.first_started_at or row.started_at),
+        last_attempted_at=project_time(row.started_at or failures.last_started_at),
+        finished_at=project_time(row.finished_at),
         args=args,
         kwargs=kwargs,
-        backend=found.backend,
-        errors=past.errors,
-        worker_ids=_workers(found, past),
+        backend=row.backend,
+        errors=failures.errors,
+        worker_ids=_workers(row, failures),
     )
-    if found.state == "discarded" and found.note == EXPIRED:
-        result.errors.append(final_error("expired"))
-    # A job that was discarded for another reason, such as being a duplicate, has that reason in `note`.
-    # A forced cancellation may have stored its own error, which says where the job was.
-    if found.state == "discarded" and not found.note and not past.ends_with(stacks.CANCELLED_EXCEPTION):
-        result.errors.append(final_error("cancelled"))
-    if found.state == "succeeded":
-        internals.require(internals.RETURN_VALUE)
-        object.__setattr__(result, "_return_value", decode_result(found.result))
+    if row.state == "discarded":
+        # `note` is empty if the job was cancelled. Otherwise it has the reason, such as expiry or being a duplicate.
+        if row.note == EXPIRED:
+            result.errors.append(final_error("expired"))
+        elif not row.note and not failures.ends_with(stacks.CANCELLED_EXCEPTION):
+            # Only a forced cancellation may have stored an error of its own, which says where the job was.
+            result.errors.append(final_error("cancelled"))
+    elif row.state == "succeeded":
+        internals.require(internals.RETURN_VALUE)  # This raises if Django no longer has the private attribute.
+        object.__setattr__(result, "_return_value", decode_result(row.result))
     return result
 
 
-def stored_task(found: Any, alias: str) -> AnyTask:
+def stored_task(job: Any, alias: str) -> AnyTask:
     """
     Return the task with the job's stored queue, priority, backend and options, or a placeholder if it cannot be imported.
 
     If the stored backend is not configured here, `alias` is used instead.
     """
-    task = task_at(found.task) or missing_task(found.task)
-    return as_stored(with_options(task, options_in(found.payload)), found, alias)
+    task = task_at(job.task) or missing_task(job.task)
+    task = with_options(task, options_in(job.payload))
+    return as_stored(task, job, alias)
 
 
-def _status(found: Any) -> TaskResultStatus:
-    """Return the status of a row. An unknown state, from a newer release, counts as FAILED if the job has ended."""
-    unknown = TaskResultStatus.READY if found.finished_at is None else TaskResultStatus.FAILED
-    return STATUS.get(found.state, unknown)
+def _status(row: FoundJobRow) -> TaskResultStatus:
+    if row.state in STATUS:
+        return STATUS[row.state]
+    # A newer release may have added the state.
+    return TaskResultStatus.READY if row.finished_at is None else TaskResultStatus.FAILED
 
 
-def _workers(found: Any, past: History) -> list[str]:
-    if not found.attempts:
+def _workers(row: FoundJobRow, failures: History) -> list[str]:
+    """Return the worker of each attempt. The history has those of failed attempts, and the row has the latest one."""
+    if not row.attempts:
         return []
-    # Check whether the error history already lists the latest attempt. It never lists a running or successful one, but
-    # may list one after which the job was discarded.
-    recorded = past.entries and past.entries[-1].get("attempt") == found.attempts
-    if found.worker and (found.state in {"running", "succeeded"} or not recorded):
-        return [*past.workers(found.attempts - 1), str(found.worker)]
-    return past.workers(found.attempts)
+    if row.state in {"running", "succeeded"}:
+        is_latest_in_history = False
+    else:  # A discarded job, for example, may or may not have failed in its latest attempt.
+        is_latest_in_history = bool(failures.entries) and failures.entries[-1].get("attempt") == row.attempts
+    if row.worker and not is_latest_in_history:
+        return [*failures.workers(row.attempts - 1), str(row.worker)]
+    return failures.workers(row.attempts)
 
 
 def project_time(at: When) -> When:
@@ -191,12 +205,19 @@ def project_time(at: When) -> When:
     return timezone.make_naive(at)
 
 
-# --- Build the `TaskResult` of a running job, including its earlier failures --------------------------------
+# --- A job's earlier failures, and the `TaskResult` of a running job ----------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """The failed attempts that are stored with a job. At most ten are kept; see `fragments.errors_with()`."""
+    """
+    The failed runs that are stored with a job, oldest first. At most ten are kept.
+
+    An entry looks like this:
+
+        {"exception": "builtins.ValueError", "traceback": "...", "worker": "0b9e...", "attempt": 2,
+         "started_at": "2026-01-01T09:00:00+00:00", "failed_at": "2026-01-01T09:00:03+00:00"}
+    """
 
     entries: list[dict[str, Any]] = field(default_factory=list)
 
@@ -219,8 +240,10 @@ class History:
     def errors(self) -> list[TaskError]:
         """Return the failures as Django's `TaskError` objects."""
         return [
-            TaskError(exception_class_path=str(e.get("exception") or ""), traceback=str(e.get("traceback") or ""))
-            for e in self.entries
+            TaskError(
+                exception_class_path=str(entry.get("exception") or ""), traceback=str(entry.get("traceback") or "")
+            )
+            for entry in self.entries
         ]
 
     def ends_with(self, exception: str) -> bool:
@@ -237,24 +260,31 @@ class History:
 
         Older entries are from before a redrive, or before a workflow's latest step. Both restart the count of attempts.
         """
-        counted = self.of_attempts().entries[-attempts:] if attempts > 0 else []
-        return History([entry for entry in counted if entry.get("exception") == _WORKER_LOST])
+        if attempts <= 0:
+            return History()
+        latest_entries = self.of_attempts().entries[-attempts:]
+        return History([entry for entry in latest_entries if entry.get("exception") == _WORKER_LOST])
 
     def workers(self, attempts: int) -> list[str]:
         """Return one worker id per attempt, with an empty string for attempts that are no longer stored."""
-        known = [str(entry.get("worker") or "") for entry in self.entries][-attempts:] if attempts > 0 else []
-        return [""] * (attempts - len(known)) + known
+        if attempts <= 0:
+            return []
+        worker_ids = [str(entry.get("worker") or "") for entry in self.entries[-attempts:]]
+        return [""] * (attempts - len(worker_ids)) + worker_ids
 
 
 def used_attempt(entry: dict[str, Any]) -> bool:
     """Return whether the run of a stored error was counted, which it is unless it got an uncounted retry."""
+    # A feature such as a circuit breaker sets "excused". "shortages" counts the retries for a lack of connections, say.
     return not (entry.get("excused") or entry.get("shortages"))
 
 
 def history(errors: str | None) -> History:
     """Parse a job's `errors` column. Entries in an unknown format are skipped."""
     entries = json.loads(errors) if errors else None
-    return History([entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else [])
+    if not isinstance(entries, list):
+        return History([])
+    return History([entry for entry in entries if isinstance(entry, dict)])
 
 
 def _parse_timestamp(text: Any) -> datetime | None:
@@ -278,18 +308,18 @@ def running(
     worker: str,
 ) -> AnyTaskResult:
     """Return the TaskResult for an attempt that starts now. `attempts` includes this attempt."""
-    past = history(errors)
+    failures = history(errors)
     return MaskedTaskResult(
         task=task,
         id=str(id),
         status=TaskResultStatus.RUNNING,
         enqueued_at=enqueued_at,
-        started_at=past.first_started_at or now,
+        started_at=failures.first_started_at or now,
         last_attempted_at=now,
         finished_at=None,
         args=args,
         kwargs=kwargs,
         backend=backend,
-        errors=past.errors,
-        worker_ids=[*past.workers(attempts - 1), worker],
+        errors=failures.errors,
+        worker_ids=[*failures.workers(attempts - 1), worker],
     )

@@ -28,17 +28,22 @@ _MIN_LINE_LENGTH: Final = 12  # Lines of a multi-line secret that are this long 
 _PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
 _URL_LAYERS: Final = 2  # how many layers of URL encoding to undo; a URL inside a query string has two
 
-_NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")
-_URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")
+_NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")  # not printable ASCII, or special in a string or in HTML
+_URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")  # a whole word that contains "%" or "+"
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/_-]{6,}+={0,2}")
 _HEX: Final = re.compile(r"[0-9A-Fa-f]{8,}")
 
 
 class Scrubber:
-    """A reusable function that masks every string and number found in `secrets`, which are decoded arguments."""
+    """
+    A reusable function that masks every string and number found in `secrets`, which are decoded arguments.
+
+    Each *form* of a secret, verbatim or escaped, is cut into *pieces*. A short form is one piece. At each position of the
+    text, the next few characters tell which lengths of pieces to look up.
+    """
 
     def __init__(self, secrets: Iterable[Any]) -> None:
-        self._pieces: dict[str, tuple[str, int]] = {}  # maps a piece to its secret and its offset in that secret
+        self._pieces: dict[str, tuple[str, int]] = {}  # maps a piece to its form and its offset in that form
         self._lengths: dict[str, set[int]] = {}  # maps a prefix to the lengths of the pieces that start with it
         for secret in dict.fromkeys(strings_in(list(secrets))):
             for form in _forms(secret):
@@ -49,71 +54,88 @@ class Scrubber:
         """Return the text with every secret masked."""
         if not self._pieces:
             return text
-        text = _URL_ENCODED.sub(self._mask_url, self._mask_verbatim(text))
+        text = self._mask_verbatim(text)
+        text = _URL_ENCODED.sub(self._mask_url, text)
         return self._mask_binary(text)
 
     def _index(self, form: str) -> None:
-        last = max(0, len(form) - _PIECE_LENGTH)
-        for offset in (*range(0, last, _PIECE_LENGTH), last):
+        # The last piece overlaps the one before it, so that it has the full length too.
+        last_offset = max(0, len(form) - _PIECE_LENGTH)
+        for offset in (*range(0, last_offset, _PIECE_LENGTH), last_offset):
             piece = form[offset : offset + _PIECE_LENGTH]
             self._pieces.setdefault(piece, (form, offset))
             self._lengths.setdefault(piece[:MIN_SECRET_LENGTH], set()).add(len(piece))
 
     def _spans(self, text: str) -> Iterator[tuple[int, int]]:
         """Yield (start, end) for each secret or fragment in `text`. The spans may overlap."""
-        lengths, pieces = self._lengths, self._pieces
-        resume = 0
-        for at in (at for at in range(len(text)) if text[at : at + MIN_SECRET_LENGTH] in lengths):
-            if at < resume:
+        lengths_by_prefix = self._lengths
+        resume_at = 0
+        for position in range(len(text)):
+            prefix = text[position : position + MIN_SECRET_LENGTH]
+            if prefix not in lengths_by_prefix or position < resume_at:
                 continue
-            candidates = (text[at : at + length] for length in lengths[text[at : at + MIN_SECRET_LENGTH]])
-            piece = max((candidate for candidate in candidates if candidate in pieces), key=len, default="")
+            candidates = (text[position : position + length] for length in lengths_by_prefix[prefix])
+            piece = max((candidate for candidate in candidates if candidate in self._pieces), key=len, default="")
             if not piece:
                 continue
-            form, offset = pieces[piece]
-            start, end = at, at + len(piece)
-            # A long secret is matched piece by piece. Extend the match into the neighbouring pieces while the text agrees.
-            if len(form) > _PIECE_LENGTH:
-                before = (
-                    text[max(0, at - _PIECE_LENGTH) : at][::-1],
-                    form[max(0, offset - _PIECE_LENGTH) : offset][::-1],
-                )
-                after = text[end : end + _PIECE_LENGTH], form[offset + _PIECE_LENGTH : offset + 2 * _PIECE_LENGTH]
-                start, end = start - _common_length(*before), end + _common_length(*after)
-            resume = end - _PIECE_LENGTH
+            start, end = self._span_around(text, position, piece)
+            resume_at = end - _PIECE_LENGTH  # A piece that begins earlier would lie inside this span.
             yield start, end
+
+    def _span_around(self, text: str, start: int, piece: str) -> tuple[int, int]:
+        """Return the span of the piece at `start`, extended into its neighbouring pieces as far as the text agrees."""
+        end = start + len(piece)
+        form, offset = self._pieces[piece]
+        if len(form) <= _PIECE_LENGTH:
+            return start, end
+        text_before = text[max(0, start - _PIECE_LENGTH) : start]
+        form_before = form[max(0, offset - _PIECE_LENGTH) : offset]
+        text_after = text[end : end + _PIECE_LENGTH]
+        form_after = form[offset + _PIECE_LENGTH : offset + 2 * _PIECE_LENGTH]
+        start -= _common_length(text_before[::-1], form_before[::-1])
+        end += _common_length(text_after, form_after)
+        return start, end
 
     def _contains(self, text: str) -> bool:
         return next(self._spans(text), None) is not None
 
     def _mask_verbatim(self, text: str) -> str:
+        """Replace the secrets that appear in one of their forms. Spans that touch or overlap share one mask."""
         parts: list[str] = []
-        done = 0
+        masked_until = 0
         for start, end in sorted(self._spans(text)):
-            if start > done or not parts:
-                parts += (text[done:start], MASK)
-            done = max(done, end)
-        return "".join(parts) + text[done:]
+            if not parts or start > masked_until:
+                parts += (text[masked_until:start], MASK)
+            masked_until = max(masked_until, end)
+        return "".join(parts) + text[masked_until:]
 
     def _mask_url(self, match: re.Match[str]) -> str:
         """Mask secrets in a URL-encoded word. The word is decoded, since libraries escape different characters."""
         for decode in (unquote, unquote_plus):
             word = match[0]
             for _ in range(_URL_LAYERS):
-                if word == (word := decode(word)):
+                decoded = decode(word)
+                if decoded == word:
                     break
-                if (masked := self._mask_binary(self._mask_verbatim(word))) != word:
-                    rest = quote(masked, safe=string.punctuation, errors="backslashreplace")
-                    return self._mask_remaining(rest)
+                masked = self._mask_binary(self._mask_verbatim(decoded))
+                if masked != decoded:
+                    # Encode spaces and special characters again, so that the word stays one word.
+                    encoded = quote(masked, safe=string.punctuation, errors="backslashreplace")
+                    return self._mask_remaining(encoded)
+                word = decoded
         return match[0]
 
     def _mask_remaining(self, word: str) -> str:
         """Mask a whole word if, after the known matches are masked, it still holds a secret in another encoding."""
-        once = unquote_plus(word)
-        return MASK if any(map(self._contains, (once, unquote(unquote(word)), unquote_plus(once)))) else word
+        decoded_once = unquote_plus(word)
+        decodings = (decoded_once, unquote(unquote(word)), unquote_plus(decoded_once))
+        return MASK if any(map(self._contains, decodings)) else word
 
     def _mask_binary(self, text: str) -> str:
+        """Mask each whole word that holds a secret in Base64 or hexadecimal, whose digits are valid Base64 too."""
+
         def mask(match: re.Match[str]) -> str:
+            # No argument contains NUL, so a secret cannot match across two decodings.
             decoded = b"\x00".join(_decodings(match[0])).decode("utf-8", "replace")
             return MASK if self._contains(decoded) else match[0]
 
@@ -130,13 +152,15 @@ def strings_in(value: Any) -> Iterator[str]:
             case list() | tuple() | set() | frozenset():
                 pending += item
             case bytes():  # A parameter's default need not be JSON.
-                yield from (item.decode("utf-8", "replace"), repr(item)[2:-1])
+                yield item.decode("utf-8", "replace")
+                yield repr(item)[2:-1]  # without the b and the quotes
             case bool() | None:
                 pass
             case UUID():
                 yield from (str(item), item.hex)
             case date() | time() | timedelta():
-                yield from (to_text(item)[0], str(item), repr(item))
+                stored_text, _ = to_text(item)
+                yield from (stored_text, str(item), repr(item))
             case _:
                 yield item if isinstance(item, str) else str(item)
 
@@ -145,7 +169,11 @@ def _common_length(left: str, right: str) -> int:
     """Return how many leading characters two strings share."""
     if left == right:
         return len(left)
-    return next((at for at, (a, b) in enumerate(zip(left, right, strict=False)) if a != b), min(len(left), len(right)))
+    shorter_length = min(len(left), len(right))
+    for index in range(shorter_length):
+        if left[index] != right[index]:
+            return index
+    return shorter_length
 
 
 def _forms(secret: str) -> set[str]:
@@ -159,6 +187,7 @@ def _forms(secret: str) -> set[str]:
 
 
 def _escaped(text: str) -> tuple[str, ...]:
+    """Return the text as Python, JSON, SQL and HTML escape it. The slices remove the quotes around a literal."""
     in_html = html.escape(text)
     return (
         text,
@@ -177,13 +206,15 @@ def _escaped(text: str) -> tuple[str, ...]:
 def _decodings(word: str) -> Iterator[bytes]:
     """Yield the Base64 and hexadecimal decodings of a word at every alignment, since encoded data can start anywhere."""
     digits = word.rstrip("=")
-    for skipped in range(4):
-        rest = digits[skipped:]
-        standard = rest.replace("-", "+").replace("_", "/")  # The text may be URL-safe Base64.
-        yield base64.b64decode(standard + "A" * (-len(standard) % 4))
-    for run in _HEX.findall(digits):
-        for rest in (run, run[1:]):
-            yield bytes.fromhex(rest[: len(rest) // 2 * 2])
+    standard_digits = digits.replace("-", "+").replace("_", "/")  # The text may be URL-safe Base64.
+    for start in range(4):  # Base64 is decoded in groups of four digits.
+        aligned = standard_digits[start:]
+        padding = "A" * (-len(aligned) % 4)  # "A" is the digit zero.
+        yield base64.b64decode(aligned + padding)
+    for hex_digits in _HEX.findall(digits):
+        for aligned in (hex_digits, hex_digits[1:]):
+            even_length = len(aligned) // 2 * 2
+            yield bytes.fromhex(aligned[:even_length])
 
 
 # --- Keys -------------------------------------------------------------------------------------------------
@@ -202,31 +233,46 @@ def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
     values = list(strings_in(list(secrets)))
     if not values:
         return lambda key: key
-    known = {_fold(value).strip() for value in values}
-    return partial(_masked_key, known, "\x00".join(known), Scrubber(values))
+    folded_secrets = {_fold(value).strip() for value in values}
+    joined_secrets = "\x00".join(folded_secrets)  # One search covers them all. No key contains NUL.
+    return partial(_masked_key, folded_secrets, joined_secrets, Scrubber(values))
 
 
-def _masked_key(known: set[str], haystack: str, scrub: Scrubber, key: str) -> str:
-    folded = _fold(key)
-    hidden: set[int] = set()
-    for at in range(len(key) - _FRAGMENT_LENGTH + 1):
-        if folded[at : at + _FRAGMENT_LENGTH] in haystack:
-            hidden.update(range(at, at + _FRAGMENT_LENGTH))
+def _masked_key(folded_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
+    secret_indexes = _secret_indexes(_fold(key), folded_secrets, joined_secrets)
+    if secret_indexes:
+        parts = []
+        for index, character in enumerate(key):
+            if index not in secret_indexes:
+                parts.append(character)
+            elif index - 1 not in secret_indexes:  # Adjacent characters share one mask.
+                parts.append(MASK)
+        key = "".join(parts)
+    return scrub(key)  # The key may still contain an encoded secret.
+
+
+def _secret_indexes(folded_key: str, folded_secrets: set[str], joined_secrets: str) -> set[int]:
+    """Return the indexes of the key's characters that belong to a secret."""
+    indexes: set[int] = set()
+
+    # Any fragment of a long secret is masked.
+    for start in range(len(folded_key) - _FRAGMENT_LENGTH + 1):
+        if folded_key[start : start + _FRAGMENT_LENGTH] in joined_secrets:
+            indexes.update(range(start, start + _FRAGMENT_LENGTH))
+
+    # A secret that is shorter than a fragment is masked wherever all of it appears.
     for length in range(MIN_SECRET_LENGTH, _FRAGMENT_LENGTH):
-        for at in range(len(key) - length + 1):
-            if folded[at : at + length] in known:
-                hidden.update(range(at, at + length))
-    for word in _WORD.finditer(folded):  # A very short secret is masked only where it is a whole word.
-        if word[0] in known:
-            hidden.update(range(*word.span()))
-    if not hidden:
-        return scrub(key)  # The key may still contain an encoded secret.
-    masked = "".join(
-        character if at not in hidden else "" if at - 1 in hidden else MASK for at, character in enumerate(key)
-    )
-    return scrub(masked)
+        for start in range(len(folded_key) - length + 1):
+            if folded_key[start : start + length] in folded_secrets:
+                indexes.update(range(start, start + length))
+
+    # A very short secret is masked only where it is a whole word.
+    for word in _WORD.finditer(folded_key):
+        if word[0] in folded_secrets:
+            indexes.update(range(word.start(), word.end()))
+    return indexes
 
 
 def _fold(text: str) -> str:
     """Return the text in lower case, with its length unchanged."""
-    return text.replace("\u0130", "i").lower()
+    return text.replace("\u0130", "i").lower()  # lower() would turn this dotted capital I into two characters.

@@ -3,6 +3,9 @@ Hide uniqueness and concurrency keys that contain a sensitive argument.
 
 Such a key is stored unchanged, so that jobs from every release compete for the same lock. Operators see a masked name.
 Admin links and MCP responses use an encrypted reference, which only a process with the project's SECRET_KEY can decrypt.
+
+A reference is "masked:", followed by a tag and the encrypted key in URL-safe Base64 without padding. The *tag* is an HMAC
+of the key. It proves that the reference is ours, and it selects the bytes with which the key is XORed.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from django_pgbus.tasks.scrubbing import MASK
 
 PREFIX: Final = "masked:"
 _TAG_BYTES: Final = 16
+_PADDING_BLOCK_BYTES: Final = 32
 
 
 def reference(key: str, name: str) -> str:
@@ -63,18 +67,21 @@ def resolve(text: str) -> str:
     if not text.startswith(PREFIX):
         return text
     try:
-        raw = base64.b64decode(text.removeprefix(PREFIX) + "==", altchars=b"-_")
+        raw = base64.b64decode(text.removeprefix(PREFIX) + "==", altchars=b"-_")  # Surplus padding is ignored.
     except ValueError:
         return text
     tag = raw[:_TAG_BYTES]
     plain = _xor(raw[_TAG_BYTES:], tag)
-    return StoredKey(plain.rstrip(b"\x00").decode()) if constant_time_compare(tag, _tag(plain)) else text
+    if not constant_time_compare(tag, _tag(plain)):
+        return text  # It only looks like a reference, or SECRET_KEY has changed.
+    return StoredKey(plain.rstrip(b"\x00").decode())
 
 
 def _encrypt(key: str) -> str:
     """Encrypt deterministically (SIV): the HMAC of the key authenticates it and selects the key stream."""
     plain = key.encode()
-    plain += b"\x00" * (-len(plain) % 32)  # Pad to hide the key's length. Keys contain no NUL, so this is reversible.
+    # Pad to hide the key's length. Keys contain no NUL, so this is reversible.
+    plain += b"\x00" * (-len(plain) % _PADDING_BLOCK_BYTES)
     tag = _tag(plain)
     return PREFIX + base64.urlsafe_b64encode(tag + _xor(plain, tag)).decode().rstrip("=")
 
@@ -84,5 +91,7 @@ def _tag(plain: bytes) -> bytes:
 
 
 def _xor(data: bytes, tag: bytes) -> bytes:
+    """Encrypt or decrypt `data` with the key stream that belongs to this tag."""
     seed = salted_hmac("django_pgbus.secret_keys.stream", tag, algorithm="sha256").digest()
-    return bytes(a ^ b for a, b in zip(data, hashlib.shake_256(seed).digest(len(data)), strict=True))
+    key_stream = hashlib.shake_256(seed).digest(len(data))
+    return bytes(a ^ b for a, b in zip(data, key_stream, strict=True))

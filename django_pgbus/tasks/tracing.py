@@ -108,27 +108,27 @@ SpanInfo = TypeVar("SpanInfo", bound=Sending | Running)
 class HookStack(Generic[SpanInfo]):
     """Enters the context managers of all hooks in order and exits them in reverse. A failing hook is skipped."""
 
-    __slots__ = ("_about", "_entered", "_factories")
+    __slots__ = ("_entered", "_factories", "_span")
 
-    def __init__(self, about: SpanInfo, factories: list[Callable[[SpanInfo], AbstractContextManager[Any]]]) -> None:
-        self._about = about
+    def __init__(self, span: SpanInfo, factories: list[Callable[[SpanInfo], AbstractContextManager[Any]]]) -> None:
+        self._span = span
         self._factories = factories
         self._entered: list[AbstractContextManager[Any]] = []
 
     def __enter__(self) -> SpanInfo:
         for factory in self._factories:
             try:
-                manager = factory(self._about)
+                manager = factory(self._span)
                 manager.__enter__()
             except (Exception, SystemExit) as error:
                 _report_hook_error(error)
             else:
                 self._entered.append(manager)
-        return self._about
+        return self._span
 
-    def __exit__(self, kind: type[BaseException] | None, *raised: Any) -> None:
-        if kind is not None and not self._about.exception:
-            self._about.exception = f"{kind.__module__}.{kind.__qualname__}"
+    def __exit__(self, error_class: type[BaseException] | None, *error_details: Any) -> None:
+        if error_class is not None and not self._span.exception:
+            self._span.exception = f"{error_class.__module__}.{error_class.__qualname__}"
         while self._entered:
             try:
                 # Do not pass the exception: a hook must not be able to suppress or read it.
@@ -137,20 +137,20 @@ class HookStack(Generic[SpanInfo]):
                 _report_hook_error(error)
 
 
-def sending(about: Sending) -> HookStack[Sending]:
+def sending(span: Sending) -> HookStack[Sending]:
     """Return a context manager that applies the `sends` hooks to an enqueue or publish."""
-    return HookStack(about, [hook.sends for hook in hooks if hook.sends is not None])
+    return HookStack(span, [hook.sends for hook in hooks if hook.sends is not None])
 
 
-def running(about: Running) -> HookStack[Running]:
+def running(span: Running) -> HookStack[Running]:
     """Return a context manager that applies the `runs` hooks to a run."""
-    return HookStack(about, [hook.runs for hook in hooks if hook.runs is not None])
+    return HookStack(span, [hook.runs for hook in hooks if hook.runs is not None])
 
 
 def running_delivery(delivery: Delivery) -> HookStack[Running]:
     """Return a context manager that applies the `runs` hooks to the run of a claimed job."""
     topic, _, group = (delivery.topic or "").partition("/")  # STREAM/GROUP for a stream entry that runs as a job
-    about = Running(
+    span = Running(
         task=delivery.task,
         queue=delivery.queue,
         topic=topic,
@@ -163,7 +163,7 @@ def running_delivery(delivery: Delivery) -> HookStack[Running]:
         waited=None if delivery.ready_at is None else max(0.0, time.monotonic() - delivery.ready_at),
         headers=headers_in(delivery.payload),
     )
-    return running(about)
+    return running(span)
 
 
 _reported_errors: set[type[BaseException]] = set()

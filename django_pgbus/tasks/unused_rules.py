@@ -21,6 +21,7 @@ class Decoration:
     path: str
 
 
+# Only a function holds its decorations strongly, so they disappear from this set together with it.
 _unused: WeakSet[Decoration] = WeakSet()
 
 

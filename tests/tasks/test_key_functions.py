@@ -24,7 +24,7 @@ from django_pgbus import (
 )
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.models import UniquenessKey
-from django_pgbus.tasks import checks, key_arguments, lookup, shared_keys, unused_rules
+from django_pgbus.tasks import checks, key_arguments, key_mistakes, lookup, shared_keys, unused_rules
 from django_pgbus.tasks.task import changed, internal_task
 from django_pgbus.worker import stages
 
@@ -103,7 +103,7 @@ def test_an_argument_that_the_function_does_not_name_does_not_change_its_default
     ],
 )
 def test_other_defaults_and_misspellings_are_reported(key, func, is_reported):
-    problem = key_arguments.problem(inspect.signature(function(key)), inspect.signature(function(func)))
+    problem = key_mistakes.problem(inspect.signature(function(key)), inspect.signature(function(func)))
     assert bool(problem) is is_reported
 
 
@@ -164,7 +164,7 @@ def test_the_suggested_lambda_gets_the_arguments_that_it_names():
         received = func(*args, **kwargs)
         if received.get("args") or received.get("kwargs"):
             continue
-        suggested = key_arguments.suggestion(inspect.signature(key), inspect.signature(func))
+        suggested = key_mistakes.suggestion(inspect.signature(key), inspect.signature(func))
         fixed = function(suggested.removeprefix("lambda"), "dict(locals())")
         assert key_arguments.call(fixed, internal_task()(func), args, kwargs).items() <= received.items()
 

@@ -15,7 +15,7 @@ from django_pgbus import Batch, InvalidPayload, Snooze, cancel, enqueue_many, pu
 from django_pgbus.compat import InvalidTask
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Message
-from django_pgbus.tasks import calls
+from django_pgbus.tasks import calls, hints
 from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.support.sessions import execute
@@ -154,9 +154,9 @@ def test_the_error_names_the_remedy(mistake, error, remedy):
 
 
 def test_a_name_with_a_hint_is_still_missing():
-    assert [name for name in calls.METHODS if hasattr(add, name)] == ["name"]
+    assert [name for name in hints.TASK_ATTRIBUTES if hasattr(add, name)] == ["name"]
     result = add.enqueue(1)
-    assert [name for name in calls.RESULT_ATTRIBUTES if getattr(result, name, "missing") != "missing"] == []
+    assert [name for name in hints.RESULT_ATTRIBUTES if getattr(result, name, "missing") != "missing"] == []
 
 
 def test_call_accepts_a_stand_in_for_the_context():
