@@ -10,12 +10,13 @@ from __future__ import annotations
 import logging
 import re
 import socket
-from argparse import SUPPRESS, ArgumentTypeError
+from argparse import SUPPRESS, ArgumentTypeError, Namespace
 from typing import Any, Final
 
 from django.core.management.base import CommandParser
 
 from django_pgbus.conf import get_settings
+from django_pgbus.management.argument_types import MAX_NAME_LENGTH
 from django_pgbus.worker.config import CELERY_POOLS
 
 logger: Final = logging.getLogger("django_pgbus")
@@ -31,6 +32,7 @@ IGNORED_SWITCHES: Final = (
     "-q --quiet",
 )
 IGNORED_WITH_VALUE: Final = ("-O --optimization", "--prefetch-multiplier", "--heartbeat-interval", "-S --statedb")
+# The options that are refused, each with what to do instead.
 REPLACEMENTS: Final = {
     "-A --app": "Set PGBUS['CELERY_APP'].",
     "-b --broker": "Set CELERY_BROKER_URL = 'pgbus://'.",
@@ -72,26 +74,37 @@ class WorkerParser(CommandParser):
         )
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Return the options and the unknown arguments. Report all refused options in one error."""
-        options, left = super().parse_known_args(args, namespace)
-        parser = self._celery_parser()
-        found, unknown = parser.parse_known_args(left)
-        given = vars(found)
-        problems = [f"{_label(name)} is not supported. {hint}" for name, hint in REPLACEMENTS.items() if name in given]
-        options.is_from_celery = bool(given) or options.pool in CELERY_POOLS
-        if options.is_from_celery and options.events and not (options.queues or options.equal_queues):
-            problems.append(
-                "--events would run event handlers and no tasks. Use -E for Celery's option, or --queues '@*' for handlers."
-            )
-        if "worker_id" in given and options.worker_id:
-            problems.append("-n and --name cannot be combined: drop one of them.")
+        """
+        Return the options and the unknown arguments. Report all refused options in one error.
+
+        The options gain `is_from_celery`, which is true if the command line looks like one for `celery worker`, and
+        `ignored`, which lists the options without effect.
+        """
+        options, other_arguments = super().parse_known_args(args, namespace)
+        celery_parser = self._celery_parser()
+        celery_namespace, unknown_arguments = celery_parser.parse_known_args(other_arguments)
+        celery_values = vars(celery_namespace)
+        options.is_from_celery = bool(celery_values) or options.pool in CELERY_POOLS
+
+        problems = _problems(options, celery_values)
         if problems:
-            parser.error("\n".join(problems))
-        options.ignored = [_label(name) for name in given if name in (*IGNORED_SWITCHES, *IGNORED_WITH_VALUE)]
-        vars(options).update({name: value for name, value in given.items() if name.isidentifier()})
-        return options, unknown
+            celery_parser.error("\n".join(problems))
+
+        options.ignored = []
+        for name, value in celery_values.items():
+            if name in IGNORED_SWITCHES or name in IGNORED_WITH_VALUE:
+                options.ignored.append(_label(name))
+            else:
+                setattr(options, name, value)
+        return options, unknown_arguments
 
     def _celery_parser(self) -> CommandParser:
+        """
+        Return the parser of Celery's options. Its result holds only those that were given.
+
+        A translated option is stored under a name that `runworker` reads. Any other is stored under its spellings, such as
+        "-q --quiet".
+        """
         parser = CommandParser(
             prog=self.prog,
             usage="%(prog)s [options]",
@@ -104,19 +117,36 @@ class WorkerParser(CommandParser):
         add("-l", "--loglevel", type=_log_level)
         add("-n", "--hostname", dest="worker_id", type=_node_name)
         add("--max-tasks-per-child", dest="child_max_jobs", type=_limit)
-        add("--max-memory-per-child", dest="child_max_memory", type=lambda kibibytes: _limit(kibibytes) << 10)
-        for name in IGNORED_SWITCHES:
-            add(*name.split(), dest=name, action="store_true")
-        for name in IGNORED_WITH_VALUE:
-            add(*name.split(), dest=name)
-        for name in REPLACEMENTS:
-            add(*name.split(), dest=name, nargs="?", const=True)
+        add("--max-memory-per-child", dest="child_max_memory", type=_kibibytes_as_bytes)
+        for spellings in IGNORED_SWITCHES:
+            add(*spellings.split(), dest=spellings, action="store_true")
+        for spellings in IGNORED_WITH_VALUE:
+            add(*spellings.split(), dest=spellings)
+        for spellings in REPLACEMENTS:  # Accept these with or without a value, so that the error can name them.
+            add(*spellings.split(), dest=spellings, nargs="?", const=True)
         return parser
+
+
+def _problems(options: Namespace, celery_values: dict[str, Any]) -> list[str]:
+    """Return a message for each of Celery's options that is refused, or conflicts with one of ours."""
+    problems = []
+    for spellings, advice in REPLACEMENTS.items():
+        if spellings in celery_values:
+            problems.append(f"{_label(spellings)} is not supported. {advice}")
+    # Both commands have --events. For Celery it means to send monitoring events.
+    if options.is_from_celery and options.events and not (options.queues or options.equal_queues):
+        problems.append(
+            "--events would run event handlers and no tasks. Use -E for Celery's option, or --queues '@*' for handlers."
+        )
+    if "worker_id" in celery_values and options.worker_id:
+        problems.append("-n and --name cannot be combined: drop one of them.")
+    return problems
 
 
 def log_differences(options: dict[str, Any]) -> None:
     """Log the given options that do not do what they do for `celery worker`."""
-    if ignored := options.get("ignored"):
+    ignored = options.get("ignored")
+    if ignored:
         logger.warning("Ignored options of `celery worker` that have no effect here: %s.", ", ".join(ignored))
     if options.get("is_from_celery") and re.search("[,:]", options["queues"] or ""):
         logger.warning(
@@ -143,19 +173,26 @@ def _limit(text: str) -> int:
     return int(text)
 
 
+def _kibibytes_as_bytes(text: str) -> int:
+    return _limit(text) * 1024
+
+
 def _node_name(text: str) -> str:
     """Expand a name such as "mail@%h" as Celery does. A name without "@" is the host's."""
     host = socket.gethostname()
-    short, _, domain = host.partition(".")
-    values = {"h": host, "n": short, "d": domain, "i": "0", "I": "", "%": "%"}
-    before, after = text.split("@", 1) if "@" in text else ("", text)
+    short_host, _, domain = host.partition(".")
+    # %i and %I stand for the index of a pool's child in Celery. These are their values in the main process.
+    placeholders = {"h": host, "n": short_host, "d": domain, "i": "0", "I": "", "%": "%"}
+    node_part, host_part = text.split("@", 1) if "@" in text else ("", text)
+    template = f"{node_part or 'celery'}@{host_part or host}"
     try:
-        name = re.sub(r"%([\w%])", lambda match: values[match[1]], f"{before or 'celery'}@{after or host}")
+        name = re.sub(r"%([\w%])", lambda match: placeholders[match[1]], template)
     except KeyError:
         raise ArgumentTypeError(f"Expected only the placeholders %h, %n and %d, got {text!r}.") from None
-    if len(name) > 63:  # A pod's name alone can have 63 characters. Celery still sees the default prefix.
+
+    if len(name) > MAX_NAME_LENGTH:  # A pod's name alone can be this long. Celery still sees the default prefix.
         name = name.removeprefix("celery@")
-    if len(name) > 63 or not name.isprintable():
+    if len(name) > MAX_NAME_LENGTH or not name.isprintable():
         raise ArgumentTypeError(
             f"Expected at most 63 printable characters, got {name!r}. Shorten it, as with %n for %h."
         )

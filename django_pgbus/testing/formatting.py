@@ -40,7 +40,7 @@ def listed(heading: str, lines: Sequence[str], empty: str, notes: Sequence[str] 
 
 
 def path_of(task: AnyTask | str) -> str:
-    """Return the dotted path of a task that is conditions as itself or as its path. A Celery task has a name instead."""
+    """Return the dotted path of a task that is given as itself or as its path. A Celery task has a name instead."""
     if isinstance(task, Task):
         return task.module_path
     return getattr(task, "name", task)

@@ -14,7 +14,7 @@ from django.core.management.base import BaseCommand, CommandError
 
 from django_pgbus.contrib.celery import planning
 from django_pgbus.contrib.celery.lookup import node_name
-from django_pgbus.management import celery_options
+from django_pgbus.management import argument_types, celery_options
 from django_pgbus.management.commands import runworker
 from django_pgbus.worker import config
 from tests.celery.conftest import PGBUS
@@ -26,7 +26,7 @@ from tests.support.runworker import planned  # noqa: F401
 
 @pytest.fixture(autouse=True)
 def six_cpus(monkeypatch):
-    for module in (config, planning, runworker):
+    for module in (config, planning, argument_types):
         monkeypatch.setattr(module, "usable_cpus", lambda: 6)
 
 

@@ -11,7 +11,7 @@ from django.test import override_settings
 
 from django_pgbus import task
 from django_pgbus.compat import InvalidTask
-from django_pgbus.management.commands import runworker
+from django_pgbus.management import argument_types
 from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
 from tests.worker.plans import process_plan
@@ -238,30 +238,30 @@ def test_omitted_options_come_from_the_settings():
     [("512M", 512 << 20), ("512MB", 512 << 20), ("512MiB", 512 << 20), ("1.5g", 3 << 29), ("100", 100), ("2K", 2048)],
 )
 def test_sizes_are_parsed(text, size):
-    assert runworker.size(text) == size
+    assert argument_types.size(text) == size
 
 
 @pytest.mark.parametrize(
     ("read", "text", "sentence"),
     [
-        (runworker.size, "nan", "Expected an amount of memory"),
-        (runworker.size, "-1M", "Expected an amount of memory"),
-        (runworker.size, "0", "Expected an amount of memory"),
-        (runworker.size, "infM", "Expected an amount of memory"),
-        (runworker.size, "M", "Expected an amount of memory"),
-        (runworker.size, "12Q", "Expected an amount of memory"),
-        (runworker.seconds, "nan", "not negative"),
-        (runworker.seconds, "inf", "finite"),
-        (runworker.seconds, "-1", "not negative"),
-        (runworker.seconds, "soon", "Expected a number of seconds, got"),
-        (runworker.positive_seconds, "0", "above 0"),
-        (runworker.count, "0", "at least 1"),
-        (runworker.count, "1.5", "Expected a whole number, got"),
-        (runworker.address, "99999", "Expected a port"),
-        (runworker.address, "localhost", "Expected a port"),
-        (runworker.address, "-1", "Expected a port"),
-        (runworker.name, "x" * 64, "1 to 63"),
-        (runworker.name, "", "1 to 63"),
+        (argument_types.size, "nan", "Expected an amount of memory"),
+        (argument_types.size, "-1M", "Expected an amount of memory"),
+        (argument_types.size, "0", "Expected an amount of memory"),
+        (argument_types.size, "infM", "Expected an amount of memory"),
+        (argument_types.size, "M", "Expected an amount of memory"),
+        (argument_types.size, "12Q", "Expected an amount of memory"),
+        (argument_types.seconds, "nan", "not negative"),
+        (argument_types.seconds, "inf", "finite"),
+        (argument_types.seconds, "-1", "not negative"),
+        (argument_types.seconds, "soon", "Expected a number of seconds, got"),
+        (argument_types.positive_seconds, "0", "above 0"),
+        (argument_types.count, "0", "at least 1"),
+        (argument_types.count, "1.5", "Expected a whole number, got"),
+        (argument_types.address, "99999", "Expected a port"),
+        (argument_types.address, "localhost", "Expected a port"),
+        (argument_types.address, "-1", "Expected a port"),
+        (argument_types.name, "x" * 64, "1 to 63"),
+        (argument_types.name, "", "1 to 63"),
     ],
 )
 def test_invalid_options_are_refused_with_a_clear_error(read, text, sentence):
@@ -270,9 +270,9 @@ def test_invalid_options_are_refused_with_a_clear_error(read, text, sentence):
 
 
 def test_addresses_are_parsed():
-    assert runworker.address("8001") == ("", 8001)
-    assert runworker.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
-    assert runworker.address("[::1]:8001") == ("::1", 8001)
+    assert argument_types.address("8001") == ("", 8001)
+    assert argument_types.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
+    assert argument_types.address("[::1]:8001") == ("::1", 8001)
 
 
 def test_the_preload_setting_yields_to_the_flag_and_to_the_reloader(settings):

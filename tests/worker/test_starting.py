@@ -17,7 +17,7 @@ from django.db.migrations.exceptions import NodeNotFoundError
 from django.test import override_settings
 
 from django_pgbus import signals
-from django_pgbus.management.commands import runworker
+from django_pgbus.management import argument_types
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.worker import django_setup, migration_wait, run, under_test
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
@@ -232,7 +232,7 @@ def test_the_health_port_listens_on_ipv6_where_the_host_has_it(monkeypatch, opti
 
     monkeypatch.setattr(TCPServer, "server_bind", bind_to_loopback)
     monkeypatch.setattr(socket, "has_dualstack_ipv6", lambda: has_ipv6)
-    server = HealthServer(runworker.address(option), lambda: FINE)
+    server = HealthServer(argument_types.address(option), lambda: FINE)
     try:
         socket.create_connection((client, server.port), 10).close()
     finally:
@@ -243,7 +243,7 @@ def test_the_health_port_listens_on_ipv6_where_the_host_has_it(monkeypatch, opti
 @pytest.mark.parametrize("text", ["::1", "2001:db8::1", "[::1]"])
 def test_an_ipv6_address_without_a_port_is_refused(text):
     with pytest.raises(ArgumentTypeError):
-        runworker.address(text)
+        argument_types.address(text)
 
 
 def test_a_process_with_a_stuck_loop_is_not_ready():

@@ -13,11 +13,12 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import align_right
 from django_pgbus.reprs import first_few
 
 # Named by its path, because it imports Celery, and `features.py` does not find an app that is not installed yet.
-REPORT: Final = "django_pgbus.contrib.celery.readiness.report"
-MAX_NAMES: Final = 20  # of one finding, as text
+REPORT_FUNCTION: Final = "django_pgbus.contrib.celery.readiness.report"
+MAX_NAMES: Final = 20  # the most tasks, queues or places that the text names for one finding
 
 
 def _declare(parser: ArgumentParser) -> None:
@@ -33,37 +34,46 @@ def _run(terminal: Terminal, options: Options) -> None:
     if find_spec("celery") is None:
         raise UsageError("Celery is not installed. Run this command where your Celery workers run.")
     try:
-        report = import_string(REPORT)
+        make_report = import_string(REPORT_FUNCTION)
         with redirect_stdout(sys.stderr):  # The project's modules may print as they are imported.
-            document = report(options["app"])
+            document = make_report(options["app"])
     except (ImportError, LookupError) as error:
         raise UsageError(str(error)) from error
     terminal.result(document, _render)
     if not document["ready"]:
-        ids = sorted({finding["id"] for finding in document["findings"] if finding["blocks"]})
-        raise CommandError(f"Because of {', '.join(ids)}, the project is not ready.")
+        blocking_ids = sorted({finding["id"] for finding in document["findings"] if finding["blocks"]})
+        raise CommandError(f"Because of {', '.join(blocking_ids)}, the project is not ready.")
 
 
 def _render(terminal: Terminal, document: Document) -> None:
     terminal.table(
-        ("app", "broker", ">tasks"), ((app["path"], app["transport"], len(app["tasks"])) for app in document["apps"])
+        [
+            {"app": app["path"], "broker": app["transport"], align_right("tasks"): len(app["tasks"])}
+            for app in document["apps"]
+        ]
     )
-    for title, blocks in (("To change before the switch", True), ("To know", False)):
-        if found := [finding for finding in document["findings"] if finding["blocks"] == blocks]:
-            terminal.line()
-            terminal.line(f"{title}:")
-        for finding in found:
-            terminal.line()
-            terminal.block(f"{finding['id']}: {finding['message']}")
-            if finding["names"]:
-                terminal.block(f"  Concerns: {first_few(finding['names'], MAX_NAMES)}")
-            terminal.block(f"  Hint: {finding['hint']}")
+    findings = document["findings"]
+    _render_findings(terminal, "To change before the switch", [finding for finding in findings if finding["blocks"]])
+    _render_findings(terminal, "To know", [finding for finding in findings if not finding["blocks"]])
     if document["steps"]:
         terminal.line()
         terminal.line("To switch:")
         terminal.block("\n".join(document["steps"]))
     terminal.line()
     terminal.line("ready" if document["ready"] else "not ready")
+
+
+def _render_findings(terminal: Terminal, title: str, findings: list[Document]) -> None:
+    if not findings:
+        return
+    terminal.line()
+    terminal.line(f"{title}:")
+    for finding in findings:
+        terminal.line()
+        terminal.block(f"{finding['id']}: {finding['message']}")
+        if finding["names"]:
+            terminal.block(f"  Concerns: {first_few(finding['names'], MAX_NAMES)}")
+        terminal.block(f"  Hint: {finding['hint']}")
 
 
 CELERY_CHECK: Final = Subcommand(

@@ -6,9 +6,9 @@ from argparse import ArgumentParser
 from typing import Final
 
 from django_pgbus.actions import enqueue, workflows
-from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.options import parse_integer, read_text
 
 MAX_PRIORITY: Final = 100
 
@@ -25,18 +25,24 @@ def _declare(parser: ArgumentParser) -> None:
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    priority = options["priority"]
-    overrides = {
-        "queue_name": shared.string(options, "queue").strip() or None,
-        "priority": None if priority is None else shared.integer(priority, "--priority", -MAX_PRIORITY, MAX_PRIORITY),
+    queue_name = read_text(options, "queue").strip() or None
+    priority = None
+    if options["priority"] is not None:
+        priority = parse_integer(options["priority"], "--priority", -MAX_PRIORITY, MAX_PRIORITY)
+    query = {
+        "task": options["path"],
+        "args": _read_json_text(options, "task_args"),
+        "kwargs": _read_json_text(options, "task_kwargs"),
+        "run_after": read_text(options, "run_after"),
+        "options": {"queue_name": queue_name, "priority": priority},  # None keeps the task's own.
+        "allowed": None,  # Any task may be enqueued, whereas the admin allows only ENQUEUEABLE_TASKS.
     }
-    call = {"task": options["path"], "args": _json(options, "task_args"), "kwargs": _json(options, "task_kwargs")}
-    given = {**call, "run_after": shared.string(options, "run_after"), "options": overrides, "allowed": None}
-    run_action(terminal, enqueue.ENQUEUE, given)
+    run_action(terminal, enqueue.ENQUEUE, query)
 
 
-def _json(options: Options, name: str) -> object:
+def _read_json_text(options: Options, name: str) -> object:
     # An unset shell variable must not pass for a value that was left out.
+    """Return an option that holds JSON, as it was given. The action's form parses it."""
     if isinstance(options[name], str) and not options[name].strip():
         raise UsageError("Expected JSON, got an empty string.")
     return options[name]
@@ -49,7 +55,8 @@ def _declare_send(parser: ArgumentParser) -> None:
 
 
 def _send(terminal: Terminal, options: Options) -> None:
-    run_action(terminal, workflows.SEND, {"key": options["key"], "value": _json(options, "value"), "id": options["id"]})
+    query = {"key": options["key"], "value": _read_json_text(options, "value"), "id": options["id"]}
+    run_action(terminal, workflows.SEND, query)
 
 
 ENQUEUE: Final = Subcommand(name="enqueue", help="Enqueue one job.", declare=_declare, run=_run)

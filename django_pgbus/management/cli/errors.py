@@ -4,134 +4,182 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from django_pgbus.management.cli import console, dead_entries
-from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli import dead_entries
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import error_line
 from django_pgbus.management.cli.groups import stream_or_group
+from django_pgbus.management.cli.options import (
+    add_filters,
+    add_limit,
+    add_scan_options,
+    explain_no_match,
+    read_deadline,
+    read_filter,
+    read_limit,
+    read_states,
+    read_text,
+)
 from django_pgbus.reporting import breakers
-from django_pgbus.reporting.dead_entries import entry_groups
-from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.breakers import OpenBreaker
+from django_pgbus.reporting.dead_entries import EntryGroup, entry_groups
+from django_pgbus.reporting.errors import ErrorGroup, ErrorGroups, error_groups
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
 
 STATES: Final = ("dead", "delayed")
+DEFAULT_LIMIT: Final = 20
 
 
 def _declare(parser: ArgumentParser) -> None:
-    shared.add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
-    dead_entries.add_option(parser, "failed entries")
-    shared.add_limit(parser, "groups", 20)
-    shared.add_scan_options(parser)
+    add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
+    dead_entries.add_stream_option(parser, "failed entries")
+    add_limit(parser, "groups", DEFAULT_LIMIT)
+    add_scan_options(parser)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    limit, deadline = shared.limit(options), shared.deadline(options)
+    limit = read_limit(options)
+    deadline = read_deadline(options)
     if dead_entries.are_selected(options):
-        states = shared.chosen_states(options, (*STATES, "retrying")) or STATES
-        filter = dead_entries.matching(options, states)
-        entries = _entries(filter, stream_or_group(options), limit, deadline)
-        terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
-        if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):
-            terminal.note(f"No matching failed entries of streams. {dead_entries.handler_hint(filter)}".strip())
-        return
-    filter = shared.job_filter(options, allowed=STATES)
-    try:
-        found = error_groups(filter, cursor=shared.string(options, "cursor"))
-    except ValueError as error:
-        raise UsageError(str(error)) from error
-    while not found.complete and time.monotonic() < deadline:
-        terminal.progress(f"Read {count_with_noun(found.scanned, 'job')}.")
-        found = found.merged(error_groups(filter, cursor=found.cursor))
-    opened = breakers.failing(filter)
-    # A cursor continues only the jobs. The first call has listed the streams.
-    entries = _entries(None if options["cursor"] else filter, "", limit, deadline)
+        _list_only_entries(terminal, options, limit, deadline)
+    else:
+        _list_jobs_and_entries(terminal, options, limit, deadline)
+
+
+def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadline: float) -> None:
+    states = read_states(options, (*STATES, "retrying")) or STATES
+    filter = dead_entries.entry_filter(options, states)
+    groups, is_complete = entry_groups(filter, stream_or_group(options), deadline=deadline)
     document = {
-        "breakers": [
-            {
-                "key": breaker.label,
-                "reference": breaker.reference,
-                "parked": breaker.parked,
-                "task": breaker.task or None,
-                "exception": breaker.exception or None,
-                "message": breaker.message,
-                "opened_at": breaker.opened_at,
-                "job": breaker.job,
-            }
-            for breaker in opened.listed
-        ],
-        "groups": [
-            {
-                "id": group.id,
-                "state": group.state,
-                "count": group.count,
-                "task": group.task,
-                "exception": group.exception,
-                "message": group.message,
-                "location": group.location or None,
-                "first_at": group.first,
-                "last_at": group.last,
-                "job": group.sample_id,
-            }
-            for group in found.groups[:limit]
-        ],
-        **entries,
-        "more": found.total > limit or entries["more"],
-        "scanned": found.scanned,
-        "cursor": found.cursor or None,
+        # Scripts get the fields about jobs too.
+        "breakers": [],
+        "groups": [],
+        "scanned": 0,
+        "cursor": None,
+        "streams": [dead_entries.group_document(group) for group in groups[:limit]],
+        "streams_complete": is_complete,
+        "more": len(groups) > limit,
+    }
+    terminal.result(document, _render)
+    if is_complete and not groups and not terminal.as_json:
+        terminal.note(f"No matching failed entries of streams. {dead_entries.handler_hint(filter)}".strip())
+
+
+def _list_jobs_and_entries(terminal: Terminal, options: Options, limit: int, deadline: float) -> None:
+    filter = read_filter(options, allowed=STATES)
+    job_scan = _scan_jobs(terminal, filter, read_text(options, "cursor"), deadline)
+    open_breakers = breakers.failing(filter)
+    stream_groups: Sequence[EntryGroup] = []
+    are_streams_complete = True
+    if not options["cursor"]:  # A cursor continues only the jobs. The first call has listed the streams.
+        stream_groups, are_streams_complete = entry_groups(filter, "", deadline=deadline)
+
+    stream_documents = [dead_entries.group_document(group) for group in stream_groups[:limit]]
+    document = {
+        "breakers": [_breaker_document(breaker) for breaker in open_breakers.listed],
+        "groups": [_job_group_document(group) for group in job_scan.groups[:limit]],
+        "streams": stream_documents,
+        "streams_complete": are_streams_complete,
+        "more": job_scan.total > limit or len(stream_groups) > limit,
+        "scanned": job_scan.scanned,
+        "cursor": job_scan.cursor or None,
     }
     terminal.result(document, _render)
     if terminal.as_json:
         return
-    if opened.total.number > len(opened.listed):
-        terminal.note(f"{opened.total} circuit breakers are open. `pgbus locks` lists more of them.")
-    if not found.complete:
+
+    if open_breakers.total.number > len(open_breakers.listed):
+        terminal.note(f"{open_breakers.total} circuit breakers are open. `pgbus locks` lists more of them.")
+    if not job_scan.complete:
         terminal.note(
-            f"The counts cover only the newest {count_with_noun(found.scanned, 'job')}. Raise --timeout, or count the "
-            f"older ones with --cursor={found.cursor}"
+            f"The counts cover only the newest {count_with_noun(job_scan.scanned, 'job')}. Raise --timeout, or count the "
+            f"older ones with --cursor={job_scan.cursor}"
         )
-    elif not (found.groups or opened.listed or entries["streams"]):
-        shared.explain_no_match(terminal, filter)
+    elif not (job_scan.groups or open_breakers.listed or stream_groups):
+        explain_no_match(terminal, filter)
 
 
-def _entries(filter: JobFilter | None, stream: str, limit: int, deadline: float) -> Document:
-    groups, complete = entry_groups(filter, stream, deadline=deadline) if filter else ([], True)
+def _scan_jobs(terminal: Terminal, filter: JobFilter, cursor: str, deadline: float) -> ErrorGroups:
+    """Group the failed jobs, newest first and in steps, until all are read or the monotonic `deadline` has passed."""
+    try:
+        scan = error_groups(filter, cursor=cursor)
+    except ValueError as error:  # The user's cursor may be invalid.
+        raise UsageError(str(error)) from error
+    while not scan.complete and time.monotonic() < deadline:
+        terminal.progress(f"Read {count_with_noun(scan.scanned, 'job')}.")
+        scan = scan.merged(error_groups(filter, cursor=scan.cursor))
+    return scan
+
+
+def _breaker_document(breaker: OpenBreaker) -> Document:
     return {
-        "streams": [dead_entries.described(group) for group in groups[:limit]],
-        "streams_complete": complete,
-        "more": len(groups) > limit,
+        "key": breaker.label,
+        "reference": breaker.reference,
+        "parked": breaker.parked,
+        "task": breaker.task or None,
+        "exception": breaker.exception or None,
+        "message": breaker.message,
+        "opened_at": breaker.opened_at,
+        "job": breaker.job,
+    }
+
+
+def _job_group_document(group: ErrorGroup) -> Document:
+    return {
+        "id": group.id,
+        "state": group.state,
+        "count": group.count,
+        "task": group.task,
+        "exception": group.exception,
+        "message": group.message,
+        "location": group.location or None,
+        "first_at": group.first,
+        "last_at": group.last,
+        "job": group.sample_id,
     }
 
 
 def _render(terminal: Terminal, document: Document) -> None:
-    for index, breaker in enumerate(document["breakers"]):
-        if index:
+    paragraphs = [_breaker_lines(breaker) for breaker in document["breakers"]]
+    paragraphs += [_group_lines(group) for group in document["groups"] + document["streams"]]
+    for index, lines in enumerate(paragraphs):
+        if index > 0:
             terminal.line()
-        terminal.line(f"{breaker['parked']} behind the open breaker of the key {breaker['key']}")
-        if breaker["job"]:
-            terminal.line(f"  {console.error_line(breaker['exception'], breaker['message'])}")
-            terminal.line(f"  opened {timestamp(breaker['opened_at'])} by job {breaker['job']} of {breaker['task']}")
-    for index, group in enumerate(document["groups"] + document["streams"], len(document["breakers"])):
-        if index:
-            terminal.line()
-        if "stream" in group:
-            what = f"{group['state']} in the stream {group['stream']}/{group['consumer_group']}: {group['handler']}"
-            latest = f"position {group['position']}"
-        else:
-            what, latest = f"{group['state']}: {group['task']}", f"job {group['job']}"
-        terminal.line(f"{group['count']:,} {what}")
-        terminal.line(f"  {console.error_line(group['exception'], group['message'])}")
-        if group["location"]:
-            terminal.line(f"  at {group['location']}")
-        terminal.line(f"  first {timestamp(group['first_at'])}, last {timestamp(group['last_at'])}")
-        terminal.line(f"  group {group['id']}, latest {latest}")
+        for line in lines:
+            terminal.line(line)
+
     if not document["streams_complete"]:
         terminal.note("The counts of streams cover only their newest failed entries. Raise --timeout.")
     if document["more"]:
         terminal.note("There are more groups. Raise --limit to see them.")
+
+
+def _breaker_lines(breaker: Document) -> Iterator[str]:
+    yield f"{breaker['parked']} behind the open breaker of the key {breaker['key']}"
+    if breaker["job"]:  # The failure that opened the breaker is not always recorded.
+        yield f"  {error_line(breaker['exception'], breaker['message'])}"
+        yield f"  opened {timestamp(breaker['opened_at'])} by job {breaker['job']} of {breaker['task']}"
+
+
+def _group_lines(group: Document) -> Iterator[str]:
+    """Yield the lines about an error group of stream entries or of jobs."""
+    if "stream" in group:
+        what = f"{group['state']} in the stream {group['stream']}/{group['consumer_group']}: {group['handler']}"
+        latest = f"position {group['position']}"
+    else:
+        what = f"{group['state']}: {group['task']}"
+        latest = f"job {group['job']}"
+    yield f"{group['count']:,} {what}"
+    yield f"  {error_line(group['exception'], group['message'])}"
+    if group["location"]:
+        yield f"  at {group['location']}"
+    yield f"  first {timestamp(group['first_at'])}, last {timestamp(group['last_at'])}"
+    yield f"  group {group['id']}, latest {latest}"
 
 
 ERRORS: Final = Subcommand(

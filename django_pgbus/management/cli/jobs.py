@@ -5,23 +5,32 @@ from __future__ import annotations
 import time
 from argparse import ArgumentParser
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from itertools import chain
 from typing import Final
 
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import JobRow, ListedJob
-from django_pgbus.management.cli import console
-from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import align_right, error_line, may_shorten, relative
+from django_pgbus.management.cli.options import (
+    add_filters,
+    add_limit,
+    add_scan_options,
+    explain_no_match,
+    read_deadline,
+    read_filter,
+    read_limit,
+    read_text,
+)
 from django_pgbus.reporting import export, job_status, search
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
+from django_pgbus.reporting.search import JobFilter
 from django_pgbus.tasks.lookup import autodiscover
 
 DEFAULT_LIMIT: Final = 20
@@ -29,73 +38,112 @@ PAGE_SIZE: Final = 2_000
 DELAYED: Final = ("delayed",)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Scan:
+    """The result of reading jobs page by page, newest first."""
+
+    jobs: list[ListedJob]  # those that match
+    scanned: int  # how many jobs were read
+    covered_to: datetime | None  # when the oldest of them was enqueued
+    cursor: str  # where to continue, or "" if no job is left
+    has_reached_limit: bool
+
+
 def _declare(parser: ArgumentParser) -> None:
-    shared.add_filters(parser, states=tuple(stats.STATES), default="all")
+    add_filters(parser, states=tuple(stats.STATES), default="all")
     parser.add_argument("--soonest", action="store_true", help="List only delayed jobs, sorted by due time.")
     parser.add_argument("--workflows", action="store_true", help="Only jobs that have started a workflow step.")
     parser.add_argument("--csv", action="store_true", help="Print all matching jobs as CSV, with their last error.")
-    shared.add_limit(parser, "jobs", DEFAULT_LIMIT)
-    shared.add_scan_options(parser)
+    add_limit(parser, "jobs", DEFAULT_LIMIT)
+    add_scan_options(parser)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    limit, deadline, cursor = shared.limit(options), shared.deadline(options), shared.string(options, "cursor")
+    limit = read_limit(options)
+    deadline = read_deadline(options)
+    cursor = read_text(options, "cursor")
     soonest = options["soonest"]
-    filter = shared.job_filter(options, allowed=DELAYED, default=DELAYED) if soonest else shared.job_filter(options)
+    filter = read_filter(options, allowed=DELAYED, default=DELAYED) if soonest else read_filter(options)
     filter = replace(filter, kind="workflows" if options["workflows"] else "")
     autodiscover(send_signal=False)  # The entries of a consumer whose module is not imported would be masked.
+
     if options["csv"]:
         if terminal.as_json or soonest or cursor or options["limit"] != DEFAULT_LIMIT:
             raise UsageError("--csv prints all matching jobs. Remove --json, --soonest, --cursor and --limit.")
-        for line in chain.from_iterable(map(str.splitlines, export.csv_chunks(filter))):
-            terminal.line(line)
+        for chunk in export.csv_chunks(filter):
+            for line in chunk.splitlines():
+                terminal.line(line)
         return
+
+    scan = _scan(terminal, filter, cursor=cursor, limit=limit, deadline=deadline, soonest=soonest)
+    snapshot = job_status.read_snapshot().with_waits(scan.jobs)  # what explains each job's status, such as pauses
+    document = {
+        "jobs": list(_job_documents(scan.jobs, snapshot)),
+        "scanned": scan.scanned,
+        "covered_to": scan.covered_to,
+        "cursor": scan.cursor or None,
+    }
+    terminal.result(document, partial(_render, snapshot.pauses.now))
+    if not terminal.as_json:
+        _explain_end_of_scan(terminal, scan, filter)
+
+
+def _scan(terminal: Terminal, filter: JobFilter, *, cursor: str, limit: int, deadline: float, soonest: bool) -> _Scan:
+    """
+    Read pages until `limit` jobs match, no job is left, or the monotonic `deadline` has passed.
+
+    With `soonest`, keep the jobs that are due first. Any page may hold those, so the limit does not end the scan.
+    """
     jobs: list[ListedJob] = []
     scanned = 0
     while True:
+        page_size = PAGE_SIZE if soonest else min(limit - len(jobs), PAGE_SIZE)
         try:
-            found = search.find(
-                filter, cursor=cursor, limit=PAGE_SIZE if soonest else min(limit - len(jobs), PAGE_SIZE)
-            )
-        except ValueError as error:
+            page = search.find(filter, cursor=cursor, limit=page_size)
+        except ValueError as error:  # The user's cursor may be invalid.
             raise UsageError(str(error)) from error
-        listed = {job.id for job in jobs}  # The jobs of an event can be on two pages.
-        jobs += [job for job in found.jobs if job.id not in listed]
-        if soonest:  # The search runs in id order, so any page may hold the job that is due first.
+        cursor = page.cursor
+        scanned += page.scanned
+
+        listed_ids = {job.id for job in jobs}  # The jobs of an event can be on two pages.
+        jobs += [job for job in page.jobs if job.id not in listed_ids]
+        if soonest:
             jobs = sorted(jobs, key=lambda job: (job.due_at, job.id))[:limit]
-        cursor, scanned, full = found.cursor, scanned + found.scanned, len(jobs) >= limit and not soonest
-        if not cursor or full or time.monotonic() >= deadline:
-            break
+
+        has_reached_limit = len(jobs) >= limit and not soonest
+        if not cursor or has_reached_limit or time.monotonic() >= deadline:
+            return _Scan(
+                jobs=jobs,
+                scanned=scanned,
+                covered_to=page.covered_to,
+                cursor=cursor,
+                has_reached_limit=has_reached_limit,
+            )
         terminal.progress(f"Read {count_with_noun(scanned, 'job')}.")
-    snapshot = job_status.read_snapshot().with_waits(jobs)
-    document = {
-        "jobs": list(_described(jobs, snapshot)),
-        "scanned": scanned,
-        "covered_to": found.covered_to,
-        "cursor": cursor or None,
-    }
-    terminal.result(document, partial(_render, snapshot.pauses.now))
-    if terminal.as_json:
-        return
-    if cursor and full:
-        terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={cursor}")
-    elif cursor:
-        back_to = f", back to {timestamp(found.covered_to)}" if found.covered_to else ""
-        terminal.note(f"Time ran out after {count_with_noun(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
-    elif not jobs:
-        shared.explain_no_match(terminal, filter)
 
 
-def _described(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[Document]:
+def _explain_end_of_scan(terminal: Terminal, scan: _Scan, filter: JobFilter) -> None:
+    if scan.cursor and scan.has_reached_limit:
+        terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={scan.cursor}")
+    elif scan.cursor:
+        jobs_read = count_with_noun(scan.scanned, "job")
+        back_to = f", back to {timestamp(scan.covered_to)}" if scan.covered_to else ""
+        terminal.note(f"Time ran out after {jobs_read}{back_to}. Continue with --cursor={scan.cursor}")
+    elif not scan.jobs:
+        explain_no_match(terminal, filter)
+
+
+def _job_documents(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[Document]:
+    """Yield each job's document. The arguments are read for one page of jobs at a time."""
     for start in range(0, len(jobs), stats.MAX_PAGE_SIZE):
         page = jobs[start : start + stats.MAX_PAGE_SIZE]
         previews = search.argument_previews(page)
         for job in page:
             exception = job.exception and exception_class(job.exception)
-            yield {**summary(job, snapshot), "arguments": previews.get(job.id, ""), "exception": exception}
+            yield {**common_fields(job, snapshot), "arguments": previews.get(job.id, ""), "exception": exception}
 
 
-def summary(job: JobRow, snapshot: SystemSnapshot) -> Document:
+def common_fields(job: JobRow, snapshot: SystemSnapshot) -> Document:
     """Return the fields that `jobs` and `show` have in common."""
     status = job_status.describe_job(job, snapshot)
     return {
@@ -119,18 +167,20 @@ def summary(job: JobRow, snapshot: SystemSnapshot) -> Document:
 
 def _render(now: datetime, terminal: Terminal, document: Document) -> None:
     if document["jobs"]:
-        terminal.table(
-            (">id", "status", "~task", "queue", "when", "error", "~arguments"),
-            (
-                (
-                    *(job[field] for field in ("id", "status", "task", "queue")),
-                    console.relative(job["due_at"] or job["since"] or job["enqueued_at"], now),
-                    console.error_line(job["exception"]),
-                    job["arguments"],
-                )
-                for job in document["jobs"]
-            ),
-        )
+        terminal.table([_table_row(job, now) for job in document["jobs"]])
+
+
+def _table_row(job: Document, now: datetime) -> dict[str, object]:
+    when = job["due_at"] or job["since"] or job["enqueued_at"]  # `since` is when the job entered its state.
+    return {
+        align_right("id"): job["id"],
+        "status": job["status"],
+        may_shorten("task"): job["task"],
+        "queue": job["queue"],
+        "when": relative(when, now),
+        "error": error_line(job["exception"]),
+        may_shorten("arguments"): job["arguments"],
+    }
 
 
 JOBS: Final = Subcommand(name="jobs", help="List or search jobs, newest first.", declare=_declare, run=_run)

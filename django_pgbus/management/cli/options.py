@@ -27,6 +27,7 @@ FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search",
 MAX_LIMIT: Final = 100_000
 SCAN_SECONDS: Final = 10
 MAX_SCAN_SECONDS: Final = 3600
+UNSTORABLE_CHARACTERS: Final = "[\x00\ud800-\udfff]"  # NUL and surrogates, which PostgreSQL rejects in text
 T = TypeVar("T")
 
 
@@ -77,9 +78,9 @@ def add_scan_options(parser: ArgumentParser) -> None:
     parser.add_argument("--cursor", help="Continue where an earlier call with the same filters stopped.")
 
 
-def deadline(options: Options) -> float:
+def read_deadline(options: Options) -> float:
     """Return the `time.monotonic()` at which --timeout ends. A scan always takes its first step."""
-    return time.monotonic() + integer(options["timeout"], "--timeout", 0, MAX_SCAN_SECONDS)
+    return time.monotonic() + parse_integer(options["timeout"], "--timeout", 0, MAX_SCAN_SECONDS)
 
 
 def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
@@ -90,7 +91,8 @@ def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
 
 def spelling_hint(filter: JobFilter) -> str:
     """Return the nearest names for a filter that matched nothing, or else what --task accepts, or "" if neither helps."""
-    if hint := inputs.corrected(filter)[1]:
+    _corrected_filter, hint = inputs.corrected(filter)
+    if hint:
         return hint
     if inputs.is_unknown_short_name(filter.task):
         return "--task expects the whole dotted path, or a handler's name."
@@ -102,36 +104,42 @@ def has_filter(options: Options) -> bool:
     return any(options[name] is not None for name in FILTERS)
 
 
-def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
-    """Return the filter that the options describe."""
-    states = chosen_states(options, allowed) or tuple(default)
-    values = {name: string(options, name).strip() for name in ("task", "queue", "error", "search", "group")}
-    since, until = parsed(options, "since", inputs.parse_time), parsed(options, "until", inputs.parse_time)
+def read_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
+    """Return the filter that the options describe. --state accepts the `allowed` states, and overrides `default`."""
+    states = read_states(options, allowed) or tuple(default)
+    task = read_text(options, "task").strip()
+    queue = read_text(options, "queue").strip()
+    exception = read_text(options, "error").strip()
+    search_text = read_text(options, "search").strip()
+    error_group = read_text(options, "group").strip()
+    since = read_parsed(options, "since", inputs.parse_time)
+    until = read_parsed(options, "until", inputs.parse_time)
+
     if since and until and since > until:
         raise UsageError(f"--since must be before --until, got {timestamp(since)} and {timestamp(until)}.")
-    if dead_entries.is_group_id(values["group"]):
+    if dead_entries.is_group_id(error_group):
         raise UsageError(
             "Expected a group of jobs, got one of stream entries. Only `errors`, `retry` and `cancel --stream` accept it."
         )
     try:
-        if values["group"]:
-            errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.
+        if error_group:
+            errors.state_of(error_group)  # This raises for a mistyped id, which would otherwise only match nothing.
         return JobFilter(
             states=states,
-            task=values["task"],
-            queue=values["queue"],
-            exception=values["error"],
-            text=values["search"],
-            error_group=values["group"],
+            task=task,
+            queue=queue,
+            exception=exception,
+            text=search_text,
+            error_group=error_group,
             since=since,
             until=until,
-            worker=parsed(options, "worker", _worker),
+            worker=read_parsed(options, "worker", _worker_id),
         )
     except ValueError as error:
         raise UsageError(str(error)) from error
 
 
-def string(options: Options, name: str) -> str:
+def read_text(options: Options, name: str) -> str:
     """Return a text option, or "" if it was not given."""
     if options.get(name) is None:
         return ""
@@ -139,56 +147,63 @@ def string(options: Options, name: str) -> str:
     # An unset shell variable must not turn `cancel --task "$TASK"` into a command that cancels every job.
     if not value.strip():
         raise UsageError(f"--{name} must not be empty.")
-    if re.search("[\x00\ud800-\udfff]", value):
+    if re.search(UNSTORABLE_CHARACTERS, value):
         raise UsageError(f"--{name} must be valid Unicode without NUL characters, got {short_repr(value)}.")
     return value
 
 
-def integer(value: Any, name: str, low: int, high: int) -> int:
+def parse_integer(value: Any, name: str, low: int, high: int) -> int:
     """Return `value` as an integer from `low` to `high`."""
-    if not re.fullmatch(r"-?[0-9]{1,19}", str(value)) or not low <= int(value) <= high:
+    is_integer = re.fullmatch(r"-?[0-9]{1,19}", str(value))  # A bigint has at most 19 digits.
+    if not is_integer or not low <= int(value) <= high:
         raise UsageError(f"{name} must be an integer from {low:,} to {high:,}, got {short_repr(value)}.")
     return int(value)
 
 
-def limit(options: Options) -> int:
+def read_limit(options: Options) -> int:
     """Return --limit."""
-    return integer(options["limit"], "--limit", 1, MAX_LIMIT)
+    return parse_integer(options["limit"], "--limit", 1, MAX_LIMIT)
 
 
-def job_id(value: Any) -> int:
-    """Return a job id. It may start with "#", as in the admin. An external id stands for its newest job."""
-    return next(iter(external.find_jobs(value)), None) or integer(
-        str(value).removeprefix("#"), "A job id", 1, MAX_JOB_ID
-    )
+def parse_job_id(value: Any) -> int:
+    """Return a job id. It may start with "#", as in the admin. A Celery or event id stands for its newest job."""
+    ids_newest_first = external.find_jobs(value)
+    if ids_newest_first:
+        return ids_newest_first[0]
+    return parse_integer(str(value).removeprefix("#"), "A job id", 1, MAX_JOB_ID)
 
 
-def parsed(options: Options, name: str, parse: Callable[[str], T]) -> T | None:
-    """Return an option as a function of `reporting.inputs` reads it, or None if it was not given."""
-    value = string(options, name)
+def read_parsed(options: Options, name: str, parse: Callable[[str], T]) -> T | None:
+    """Return a text option as `parse` converts it, or None if it was not given. `parse` may raise ValueError."""
+    value = read_text(options, name)
     try:
         return parse(value) if value else None
     except ValueError as error:
         raise UsageError(f"--{name.replace('_', '-')}: {error}") from error
 
 
-def chosen_states(options: Options, allowed: Sequence[str]) -> tuple[str, ...]:
+def read_states(options: Options, allowed: Sequence[str]) -> tuple[str, ...]:
     """Return the states of --state, or none if it was not given."""
-    given: str | Sequence[str] | None = options["state"]
-    if given is None:
+    # The option can be repeated, which gives ["dead,delayed", "ready"]. `call_command()` may pass a plain string.
+    option: str | Sequence[str] | None = options["state"]
+    if option is None:
         return ()
-    states = [state.strip().lower() for state in (given if isinstance(given, str) else ",".join(given)).split(",")]
+    comma_separated = option if isinstance(option, str) else ",".join(option)
+    states = [state.strip().lower() for state in comma_separated.split(",")]
     for state in states:
         if state not in allowed:
             raise UsageError(f"--state must be one of {', '.join(allowed)}, got {short_repr(state)}.")
     return tuple(dict.fromkeys(states))
 
 
-def _worker(given: str) -> UUID:
+def _worker_id(text: str) -> UUID:
+    """Return the id of the worker with this id, name or label. A label is the name, made unique."""
     with suppress(ValueError):
-        return UUID(given.strip())
+        return UUID(text.strip())
     workers = worker_stats.workers()
-    name = inputs.resolve_name(given, {name for worker in workers for name in (worker.name, worker.label)})
-    if len(ids := [worker.id for worker in workers if name in {worker.name, worker.label}]) > 1:
+    known_names = {worker.name for worker in workers} | {worker.label for worker in workers}
+    name = inputs.resolve_name(text, known_names)  # It raises ValueError for an unknown name.
+    ids = [worker.id for worker in workers if name in {worker.name, worker.label}]
+    if len(ids) > 1:
         raise ValueError(f"{len(ids)} workers are named {short_repr(name)}. Pass a name as `pgbus workers` shows it.")
     return ids[0]

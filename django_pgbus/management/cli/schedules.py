@@ -8,60 +8,82 @@ from typing import Final
 from django.core.management.base import CommandError
 
 from django_pgbus.jobs import stats as job_stats
-from django_pgbus.management.cli import console
-from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import align_right, duration, may_shorten
+from django_pgbus.management.cli.options import add_limit, read_limit, read_text
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.inputs import suggestion
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats
 
+DEFAULT_LIMIT: Final = 100
 MAX_SORTED: Final = 10_000  # the most schedules that are read and sorted
 
 
 def _declare(parser: ArgumentParser) -> None:
     parser.add_argument("name", nargs="?", metavar="NAME", help="Show only this schedule, with its recent runs.")
     parser.add_argument("--search", metavar="TEXT", help="Only schedules whose name contains this text.")
-    shared.add_limit(parser, "schedules", 100)
+    add_limit(parser, "schedules", DEFAULT_LIMIT)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    limit, name = shared.limit(options), shared.string(options, "name").strip()
-    found = stats.named(name) if name else stats.newest(name=shared.string(options, "search"), limit=MAX_SORTED + 1)
-    if name and not found:
-        hint = suggestion(name, [schedule.definition.name for schedule in stats.newest(limit=MAX_SORTED)])
-        raise CommandError(f"There is no schedule named {name!r}. {hint or '`pgbus schedules` lists them.'}")
-    ordered = sorted(
-        found[:MAX_SORTED],
-        key=lambda schedule: (schedule.next_slot is None, schedule.next_slot, schedule.definition.name),
-    )
-    shown = ordered[:limit]
-    runs = shown[0].runs if name else []
-    ids = [*(run.job_id for run in runs), *(schedule.last_job_id for schedule in shown if schedule.last_job_id)]
-    states = {job.id: job.state for job in job_stats.jobs(ids)} if ids else {}
-    document = {"schedules": [_schedule(schedule, states) for schedule in shown], "more": len(found) > len(shown)}
+    limit = read_limit(options)
+    name = read_text(options, "name").strip()
     if name:
-        document["runs"] = [{"job": id, "at": at, "manual": manual, "state": states.get(id)} for id, at, manual in runs]
+        matches = _schedules_named(name)
+    else:
+        search_text = read_text(options, "search")
+        matches = stats.newest(name=search_text, limit=MAX_SORTED + 1)  # The one extra shows whether there are more.
+    schedules = sorted(matches[:MAX_SORTED], key=_next_to_run_first)[:limit]
+    runs = schedules[0].runs if name else []
+
+    job_ids = [run.job_id for run in runs]
+    job_ids += [schedule.last_job_id for schedule in schedules if schedule.last_job_id]
+    state_by_job = {job.id: job.state for job in job_stats.jobs(job_ids)} if job_ids else {}
+
+    document = {
+        "schedules": [_schedule_document(schedule, state_by_job) for schedule in schedules],
+        "more": len(matches) > len(schedules),
+    }
+    if name:
+        document["runs"] = [
+            {"job": run.job_id, "at": run.slot, "manual": run.manual, "state": state_by_job.get(run.job_id)}
+            for run in runs
+        ]
     terminal.result(document, _render)
-    if len(found) > MAX_SORTED:
+    if len(matches) > MAX_SORTED:
         terminal.note(f"Only the {MAX_SORTED:,} newest schedules were sorted. Use --search to find others.")
 
 
-def _schedule(stored: ScheduleStats, states: dict[int, str]) -> Document:
-    target, timing = stored.definition.target, stored.definition.timing
+def _schedules_named(name: str) -> list[ScheduleStats]:
+    """Return the schedules with this name, or raise CommandError with the nearest names."""
+    schedules = stats.named(name)
+    if not schedules:
+        hint = suggestion(name, [schedule.definition.name for schedule in stats.newest(limit=MAX_SORTED)])
+        raise CommandError(f"There is no schedule named {name!r}. {hint or '`pgbus schedules` lists them.'}")
+    return schedules
+
+
+def _next_to_run_first(schedule: ScheduleStats) -> tuple[object, ...]:
+    """Return a sort key. The schedules without a next run come last."""
+    return schedule.next_slot is None, schedule.next_slot, schedule.definition.name
+
+
+def _schedule_document(schedule: ScheduleStats, state_by_job: dict[int, str]) -> Document:
+    timing = schedule.definition.timing
     return {
-        "name": stored.definition.name,
-        "task": target.path,
-        "state": stored.state,
+        "name": schedule.definition.name,
+        "task": schedule.definition.target.path,
+        "state": schedule.state,
         "cron": timing.cron,
         "every_seconds": None if timing.every is None else timing.every.total_seconds(),
         "timezone": timing.timezone,
-        "next_run_at": stored.next_slot,
-        "late_seconds": stored.late_seconds,
-        "last_run_at": stored.last_slot,
-        "last_job": stored.last_job_id,
-        "last_job_state": states.get(stored.last_job_id or 0),
+        "next_run_at": schedule.next_slot,
+        "late_seconds": schedule.late_seconds,
+        "last_run_at": schedule.last_slot,
+        "last_job": schedule.last_job_id,
+        "last_job_state": state_by_job.get(schedule.last_job_id) if schedule.last_job_id else None,
     }
 
 
@@ -69,40 +91,38 @@ def _render(terminal: Terminal, document: Document) -> None:
     if not document["schedules"]:
         terminal.note("No schedules found.")
         return
-    terminal.table(
-        ("~name", "timing", "state", "next run", ">late by", ">last job", "outcome", "~task"),
-        (
-            (
-                schedule["name"],
-                f"{schedule['cron']} ({schedule['timezone']})"
-                if schedule["cron"]
-                else f"every {console.duration(schedule['every_seconds'])}",
-                schedule["state"],
-                timestamp(schedule["next_run_at"]),
-                console.duration(schedule["late_seconds"]) if schedule["late_seconds"] >= 1 else "",
-                schedule["last_job"],
-                schedule["last_job_state"],
-                "" if schedule["task"] == schedule["name"] else schedule["task"],
-            )
-            for schedule in document["schedules"]
-        ),
-    )
-    if runs := document.get("runs"):
+    terminal.table([_schedule_row(schedule) for schedule in document["schedules"]])
+    if document.get("runs"):
         terminal.line()
-        terminal.table(
-            ("run", ">job", "outcome", "note"),
-            (
-                (
-                    timestamp(run["at"]),
-                    run["job"],
-                    run["state"] or "no longer stored",
-                    "manual" if run["manual"] else "",
-                )
-                for run in runs
-            ),
-        )
+        terminal.table([_run_row(run) for run in document["runs"]])
     if document["more"]:
         terminal.note("There are more schedules. Raise --limit, or use --search.")
+
+
+def _schedule_row(schedule: Document) -> dict[str, object]:
+    if schedule["cron"]:
+        timing = f"{schedule['cron']} ({schedule['timezone']})"
+    else:
+        timing = f"every {duration(schedule['every_seconds'])}"
+    return {
+        may_shorten("name"): schedule["name"],
+        "timing": timing,
+        "state": schedule["state"],
+        "next run": timestamp(schedule["next_run_at"]),
+        align_right("late by"): duration(schedule["late_seconds"]) if schedule["late_seconds"] >= 1 else "",
+        align_right("last job"): schedule["last_job"],
+        "outcome": schedule["last_job_state"],
+        may_shorten("task"): "" if schedule["task"] == schedule["name"] else schedule["task"],
+    }
+
+
+def _run_row(run: Document) -> dict[str, object]:
+    return {
+        "run": timestamp(run["at"]),
+        align_right("job"): run["job"],
+        "outcome": run["state"] or "no longer stored",
+        "note": "manual" if run["manual"] else "",
+    }
 
 
 SCHEDULES: Final = Subcommand(

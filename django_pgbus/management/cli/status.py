@@ -14,10 +14,10 @@ from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.insights.stats import or_empty, paces
-from django_pgbus.management.cli import console
-from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import align_right, duration
+from django_pgbus.management.cli.options import parse_integer, read_parsed
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
@@ -52,24 +52,32 @@ def _declare(parser: ArgumentParser) -> None:
 
 
 def _run(terminal: Terminal, options: Options) -> None:
+    # None without --watch, and otherwise its seconds. `call_command()` may also pass True or False.
     watch = options["watch"]
-    dead_within = shared.parsed(options, "ignore_dead_older_than", inputs.parse_duration)
+    dead_within = read_parsed(options, "ignore_dead_older_than", inputs.parse_duration)
     if watch is None or watch is False:
-        terminal.result(status := _read(dead_within), _render)
+        status = _read(dead_within)
+        terminal.result(status, _render)
         if options["check"] and status["reasons"]:
             raise CommandError(f"{status['health']}: {status['reasons'][0]}")
         return
+
     if options["check"]:
         raise UsageError("Expected --check or --watch, got both.")
-    seconds = WATCH_SECONDS if watch is True else shared.integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
-    document: Document | None = _read(dead_within)  # If the first read fails, the settings are probably wrong.
+    seconds = WATCH_SECONDS if watch is True else parse_integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
+    _watch(terminal, seconds, dead_within)
+
+
+def _watch(terminal: Terminal, seconds: int, dead_within: timedelta | None) -> None:
+    # Let an error of the first read end the command, because the settings are then probably wrong.
+    status: Document | None = _read(dead_within)
     with suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop watching.
         while True:
-            if document is not None:
+            if status is not None:
                 terminal.clear()
-                terminal.result(document, _render)
+                terminal.result(status, _render)
             time.sleep(seconds)
-            document = _read_or_report(terminal, dead_within)
+            status = _read_or_report(terminal, dead_within)
 
 
 def _read_or_report(terminal: Terminal, dead_within: timedelta | None) -> Document | None:
@@ -77,53 +85,67 @@ def _read_or_report(terminal: Terminal, dead_within: timedelta | None) -> Docume
     try:
         return _read(dead_within)
     except CONNECTION_ERRORS as error:
-        terminal.note(f"Cannot read the status ({' '.join(str(error).split())}); retrying.")
-        connections[database()].close()
+        reason_on_one_line = " ".join(str(error).split())
+        terminal.note(f"Cannot read the status ({reason_on_one_line}); retrying.")
+        connections[database()].close()  # The next read opens a new connection.
         return None
 
 
 def _read(dead_within: timedelta | None) -> Document:
+    """Return the status document. Only dead letters that are younger than `dead_within`, if given, count as a problem."""
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
-    report = health_report(dead_within)
+    report = health_report(dead_within)  # A part that could not be read is None.
     workers = report.workers or ()
     totals = report.totals
+
+    notes = []
+    if totals and totals.running:
+        notes += long_job_notes()
+    if report.parked:
+        notes += retry_notes()
+    notes += report.notes
+
+    # `or_empty()` returns {} if the database refuses a read, as for a missing privilege.
+    queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, or_empty(paces))]
+    group_fields = or_empty(lambda: _groups_behind(workers)) or {"groups": None, "more_groups": False}
     return {
         "now": now,
         "health": report.status.value,
         "reasons": list(report.reasons),
-        "notes": [
-            *(long_job_notes() if totals and totals.running else ()),
-            *(retry_notes() if report.parked else ()),
-            *report.notes,
-        ],
+        "notes": notes,
         "workers": sum(worker.takes_jobs for worker in workers),
         "unresponsive_workers": sum(worker.health is Health.SILENT for worker in workers),
-        "ready": totals and totals.ready,
-        "running": totals and totals.running,
-        "delayed": totals and totals.delayed,
+        "ready": totals.ready if totals else None,
+        "running": totals.running if totals else None,
+        "delayed": totals.delayed if totals else None,
         "parked": report.parked,
-        "dead": totals and totals.dead,
-        "queues": [_queue(view) for view in queue_views(report.queues or (), workers, or_empty(paces))],
+        "dead": totals.dead if totals else None,
+        "queues": queues,
         "relays": [{"name": relay.name, "lag": relay.lag} for relay in report.relays or ()],
         "inboxes": [
             {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
             for inbox in report.inboxes or ()
         ],
-        **(or_empty(lambda: _groups_behind(workers)) or {"groups": None, "more_groups": False}),
+        **group_fields,
     }
 
 
 def _groups_behind(workers: Sequence[WorkerStats]) -> Document:
-    found = stream_stats.with_work(stream_stats.MAX_STREAMS + 1)
-    streams = found[: stream_stats.MAX_STREAMS]
-    retrying = stream_stats.retrying_by_group(group.id for stream in streams for group in stream.behind)
-    return {
-        "groups": [_group(stream, group, retrying[group.id], workers) for stream in streams for group in stream.behind],
-        "more_groups": len(found) > len(streams) or any(stream.more_groups for stream in streams),
-    }
+    """Return the fields about the consumer groups that are behind."""
+    streams = stream_stats.with_work(stream_stats.MAX_STREAMS + 1)  # The one extra shows whether there are more.
+    has_more_streams = len(streams) > stream_stats.MAX_STREAMS
+    streams = streams[: stream_stats.MAX_STREAMS]
+    retrying_counts = stream_stats.retrying_by_group(group.id for stream in streams for group in stream.behind)
+
+    groups = []
+    for stream in streams:
+        groups += [_group_document(stream, group, retrying_counts[group.id], workers) for group in stream.behind]
+    return {"groups": groups, "more_groups": has_more_streams or any(stream.more_groups for stream in streams)}
 
 
-def _group(stream: StreamState, group: GroupState, retrying: Count, workers: Sequence[WorkerStats]) -> Document:
+def _group_document(
+    stream: StreamState, group: GroupState, retrying: Count, workers: Sequence[WorkerStats]
+) -> Document:
     return {
         "name": f"{stream.name}/{group.name}",
         "unhandled": group.unhandled,
@@ -135,7 +157,7 @@ def _group(stream: StreamState, group: GroupState, retrying: Count, workers: Seq
     }
 
 
-def _queue(view: QueueView) -> Document:
+def _queue_document(view: QueueView) -> Document:
     queue = view.stats
     return {
         "name": queue.name,
@@ -151,7 +173,7 @@ def _queue(view: QueueView) -> Document:
         "state": view.status,
         "failing": view.is_failing,
         "paused": queue.paused,
-        "paused_by": queue.paused_by or None if queue.paused else None,
+        "paused_by": queue.paused_by if queue.paused and queue.paused_by else None,
         "paused_until": queue.paused_until,
     }
 
@@ -162,44 +184,19 @@ def _render(terminal: Terminal, status: Document) -> None:
         terminal.line(f"  {reason}")
     for note in status["notes"]:
         terminal.line(f"Note: {note}")
+
+    # `cut_off()` caps a large count, so that it reads the same as in the admin. A count that could not be read is None.
     states = ("ready", "running", "delayed", "parked", "dead")
-    terminal.line(
-        "Jobs: " + ", ".join(f"{status[state].cut_off()} {state}" for state in states if status[state] is not None)
-    )
+    job_counts = [f"{status[state].cut_off()} {state}" for state in states if status[state] is not None]
+    terminal.line("Jobs: " + ", ".join(job_counts))
     terminal.line(f"Workers: {status['workers']} taking jobs, {status['unresponsive_workers']} unresponsive")
-    if relays := status["relays"]:
-        terminal.line("Relays: " + ", ".join(f"{relay['name']} ({relay['lag']} unsent)" for relay in relays))
-    if inboxes := status["inboxes"]:
-        terminal.line("Inboxes: " + ", ".join(map(_inbox_summary, inboxes)))
+    if status["relays"]:
+        terminal.line("Relays: " + ", ".join(f"{relay['name']} ({relay['lag']} unsent)" for relay in status["relays"]))
+    if status["inboxes"]:
+        terminal.line("Inboxes: " + ", ".join(map(_inbox_summary, status["inboxes"])))
     if status["queues"]:
         terminal.line()
-        terminal.table(
-            (
-                "queue",
-                ">ready",
-                ">running",
-                ">delayed",
-                ">parked",
-                ">dead",
-                ">longest wait",
-                ">per minute",
-                ">empty in",
-                ">workers",
-                "note",
-            ),
-            (
-                (
-                    *(queue[field] for field in ("name", "ready", "running", "delayed", "parked", "dead")),
-                    console.duration(queue["oldest_ready_seconds"]),
-                    f"{queue['finished_per_second'] * 60:,.0f}",
-                    console.duration(queue["drain_seconds"])
-                    + ("+" if queue["drain_seconds"] and queue["ready"].more else ""),
-                    queue["workers"],
-                    _note(queue),
-                )
-                for queue in status["queues"]
-            ),
-        )
+        terminal.table([_queue_row(queue) for queue in status["queues"]])
     _render_groups(terminal, status)
 
 
@@ -208,25 +205,41 @@ def _render_groups(terminal: Terminal, status: Document) -> None:
         terminal.line("The consumer groups could not be read. Check the role's privileges on the streams' tables.")
     elif status["groups"]:
         terminal.line()
-        terminal.table(
-            ("consumer group", ">unhandled", ">retrying", ">dead", ">longest wait", "state"),
-            map(_group_row, status["groups"]),
-        )
+        terminal.table([_group_row(group) for group in status["groups"]])
     if status["more_groups"]:
         terminal.line("More consumer groups may be behind. See the Streams page of the admin.")
 
 
-def _group_row(group: Document) -> tuple[object, ...]:
+def _queue_row(queue: Document) -> dict[str, object]:
+    empty_in = duration(queue["drain_seconds"])
+    if queue["drain_seconds"] and queue["ready"].more:  # Counting stopped early, so the estimate is a lower bound.
+        empty_in += "+"
+    return {
+        "queue": queue["name"],
+        align_right("ready"): queue["ready"],
+        align_right("running"): queue["running"],
+        align_right("delayed"): queue["delayed"],
+        align_right("parked"): queue["parked"],
+        align_right("dead"): queue["dead"],
+        align_right("longest wait"): duration(queue["oldest_ready_seconds"]),
+        align_right("per minute"): f"{queue['finished_per_second'] * 60:,.0f}",
+        align_right("empty in"): empty_in,
+        align_right("workers"): queue["workers"],
+        "note": _queue_note(queue),
+    }
+
+
+def _group_row(group: Document) -> dict[str, object]:
     unhandled = group["unhandled"]
-    return (
-        group["name"],
+    return {
+        "consumer group": group["name"],
         # Once counting has stopped, only the lag shows how large a backlog is, and whether it shrinks.
-        f"{unhandled} (lag {group['lag']:,})" if unhandled.more else unhandled,
-        group["retrying"],
-        group["dead"],
-        console.duration(group["lag_seconds"]),
-        group["state"].replace("_", " "),
-    )
+        align_right("unhandled"): f"{unhandled} (lag {group['lag']:,})" if unhandled.more else unhandled,
+        align_right("retrying"): group["retrying"],
+        align_right("dead"): group["dead"],
+        align_right("longest wait"): duration(group["lag_seconds"]),
+        "state": group["state"].replace("_", " "),
+    }
 
 
 def _inbox_summary(inbox: Document) -> str:
@@ -234,7 +247,7 @@ def _inbox_summary(inbox: Document) -> str:
     return f"{inbox['name']} ({inbox['health'].replace('_', ' ')}{pending})"
 
 
-def _note(queue: Document) -> str:
+def _queue_note(queue: Document) -> str:
     if queue["paused"]:
         by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
         until = f" until {timestamp(queue['paused_until'])}" if queue["paused_until"] else ""

@@ -5,14 +5,15 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.management.cli import console
-from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.formatting import align_right, duration, may_shorten
+from django_pgbus.management.cli.options import add_limit, read_limit
 from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
+DEFAULT_LIMIT: Final = 10
 HEALTH_NAMES: Final = {
     Health.BEATING: "healthy",
     Health.DEAF: "polling",
@@ -22,17 +23,16 @@ HEALTH_NAMES: Final = {
 
 
 def _declare(parser: ArgumentParser) -> None:
-    shared.add_limit(parser, "jobs of each worker", 10)
+    add_limit(parser, "jobs of each worker", DEFAULT_LIMIT)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    running = running_jobs(per_worker=shared.limit(options))
-    terminal.result(
-        {"workers": [_worker(worker, running.get(worker.id, NO_JOBS)) for worker in stats.workers()]}, _render
-    )
+    jobs_by_worker = running_jobs(per_worker=read_limit(options))
+    workers = [_worker_document(worker, jobs_by_worker.get(worker.id, NO_JOBS)) for worker in stats.workers()]
+    terminal.result({"workers": workers}, _render)
 
 
-def _worker(worker: WorkerStats, claimed: WorkerJobs) -> Document:
+def _worker_document(worker: WorkerStats, claimed: WorkerJobs) -> Document:
     return {
         "id": worker.id,
         "name": worker.name,
@@ -52,34 +52,41 @@ def _worker(worker: WorkerStats, claimed: WorkerJobs) -> Document:
 
 
 def _render(terminal: Terminal, document: Document) -> None:
-    if not (workers := document["workers"]):
+    workers = document["workers"]
+    if not workers:
         terminal.note("No workers are registered. Start one with `manage.py runworker`.")
         return
-    terminal.table(
-        ("worker", "health", "~queues", "~streams", ">threads", ">jobs", ">last heartbeat"),
-        (
-            (
-                *(worker[field] for field in ("label", "health", "queues", "streams", "threads", "claimed")),
-                f"{console.duration(worker['heartbeat_seconds'])} ago",
-            )
-            for worker in workers
-        ),
-    )
-    jobs = [
-        (
-            worker["label"],
-            *(job[field] for field in ("id", "task", "queue")),
-            console.duration(job["seconds"]),
-            "worker unresponsive" if worker["health"] == HEALTH_NAMES[Health.SILENT] else "",
-        )
-        for worker in workers
-        for job in worker["jobs"]
-    ]
-    if jobs:
+    terminal.table([_worker_row(worker) for worker in workers])
+
+    job_rows = [_job_row(job, worker) for worker in workers for job in worker["jobs"]]
+    if job_rows:
         terminal.line()
-        terminal.table(("worker", ">job", "~task", "queue", ">run time", "note"), jobs)
-    if len(jobs) < sum(worker["claimed"].number for worker in workers):
+        terminal.table(job_rows)
+    if len(job_rows) < sum(worker["claimed"].number for worker in workers):
         terminal.note("Only each worker's longest-running jobs are listed. Raise --limit to see more.")
+
+
+def _worker_row(worker: Document) -> dict[str, object]:
+    return {
+        "worker": worker["label"],
+        "health": worker["health"],
+        may_shorten("queues"): worker["queues"],
+        may_shorten("streams"): worker["streams"],
+        align_right("threads"): worker["threads"],
+        align_right("jobs"): worker["claimed"],
+        align_right("last heartbeat"): f"{duration(worker['heartbeat_seconds'])} ago",
+    }
+
+
+def _job_row(job: Document, worker: Document) -> dict[str, object]:
+    return {
+        "worker": worker["label"],
+        align_right("job"): job["id"],
+        may_shorten("task"): job["task"],
+        "queue": job["queue"],
+        align_right("run time"): duration(job["seconds"]),
+        "note": "worker unresponsive" if worker["health"] == HEALTH_NAMES[Health.SILENT] else "",
+    }
 
 
 WORKERS: Final = Subcommand(

@@ -51,36 +51,40 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """
-        Restart a halted consumer group if requested.
-
-        Otherwise print the findings, and exit with code 1 if a check fails.
-        """
+        """Repair a consumer group's cursor if requested, and otherwise run the checks."""
         if options["database"]:
             try:
                 use_database(options["database"])
             except ValueError as error:
                 raise CommandError(str(error)) from error
         if options["repair_cursor"]:
-            try:
-                self.stdout.write(repair_cursor(options["repair_cursor"], force=options["force"]))
-            except CannotRepair as error:
-                raise CommandError(str(error)) from error
-            return
-        if options["force"]:
+            self._repair(options["repair_cursor"], force=options["force"])
+        elif options["force"]:
             raise CommandError("--force can only be used with --repair-cursor.")
-        found = []
+        else:
+            self._examine(as_json=options["json"])
+
+    def _repair(self, group_name: str, *, force: bool) -> None:
+        try:
+            self.stdout.write(repair_cursor(group_name, force=force))
+        except CannotRepair as error:
+            raise CommandError(str(error)) from error
+
+    def _examine(self, *, as_json: bool) -> None:
+        """Print each finding as soon as it is made, or all at the end as JSON. Exit with code 1 if a check fails."""
+        findings = []
         for finding in examine():
-            found.append(finding)
-            if not options["json"]:
+            findings.append(finding)
+            if not as_json:
                 self._write(finding)
-        if options["json"]:
-            self.stdout.write(json.dumps(as_document(found, version=django_pgbus.__version__), indent=2))
-        if worst(found) is Grade.FAIL:
+        if as_json:
+            self.stdout.write(json.dumps(as_document(findings, version=django_pgbus.__version__), indent=2))
+        if worst(findings) is Grade.FAIL:
             raise SystemExit(1)
 
     def _write(self, finding: Finding) -> None:
         styles = {Grade.OK: self.style.SUCCESS, Grade.WARN: self.style.WARNING, Grade.FAIL: self.style.ERROR}
-        self.stdout.write(f"{styles[finding.grade](f'{finding.grade:<4}')}  {finding.subject}: {finding.text}")
+        coloured_grade = styles[finding.grade](f"{finding.grade:<4}")
+        self.stdout.write(f"{coloured_grade}  {finding.subject}: {finding.text}")
         if finding.remedy and finding.grade is not Grade.OK:
             self.stdout.write(f"      {finding.remedy}")

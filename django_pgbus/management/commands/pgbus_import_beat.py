@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
@@ -54,20 +55,27 @@ class Command(BaseCommand):
         """Convert Celery beat's periodic tasks to schedules, print the result, and store it if --apply is given."""
         task_paths = _parse_map(options["map"])
         try:
-            entries, notes = _read(options["path"], options["database"], options["timezone"])
-            if unused := sorted(task_paths.keys() - {entry.task for entry in entries}):
-                raise CommandError(f"--map names {unused[0]!r}, but no periodic task has this task name.")
-            steps = plan.translate(entries, task_paths, for_code=options["print_code"])
-            if options["print_code"]:
-                lines = plan.as_code(steps, notes)
-            else:
-                steps = plan.compare(steps)
-                if options["apply"]:
-                    plan.apply(steps)
-                lines = plan.describe(steps, notes, applied=options["apply"])
+            lines = _import(options, task_paths)
         except (SourceError, InvalidSchedule, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
         self.stdout.write("\n".join(lines))
+
+
+def _import(options: dict[str, Any], task_paths: dict[str, str]) -> Iterator[str]:
+    """Plan one step for each periodic task, carry the steps out with --apply, and return the lines to print."""
+    entries, notes = _read(options["path"], options["database"], options["timezone"])
+    unused_names = sorted(task_paths.keys() - {entry.task for entry in entries})
+    if unused_names:
+        raise CommandError(f"--map names {unused_names[0]!r}, but no periodic task has this task name.")
+
+    steps = plan.translate(entries, task_paths, for_code=options["print_code"])
+    if options["print_code"]:
+        return plan.as_code(steps, notes)
+
+    steps = plan.compare(steps)  # with the schedules that are already stored
+    if options["apply"]:
+        plan.apply(steps)
+    return plan.describe(steps, notes, applied=options["apply"])
 
 
 def _read(path: str | None, alias: str | None, timezone: str | None) -> tuple[list[BeatEntry], list[str]]:
@@ -76,16 +84,17 @@ def _read(path: str | None, alias: str | None, timezone: str | None) -> tuple[li
         # Validate the time zone here, so that an unknown one is reported once and not for every periodic task.
         parse_timing("@daily", timezone=timezone)
     if path is not None:
-        entries, celery = read_config(path, timezone)
+        entries, celery_settings = read_config(path, timezone)
     else:
-        celery = CelerySettings(given_timezone=timezone)
-        entries = read_tables(alias or DEFAULT_DB_ALIAS, celery.timezone())
+        celery_settings = CelerySettings(given_timezone=timezone)
+        entries = read_tables(alias or DEFAULT_DB_ALIAS, celery_settings.timezone())
     for entry in entries:
-        celery.apply(entry)
-    return entries, list(celery.notes(from_tables=path is None))
+        celery_settings.apply(entry)
+    return entries, list(celery_settings.notes(from_tables=path is None))
 
 
 def _parse_map(pairs: list[str]) -> dict[str, str]:
+    """Return the task's path for each Celery task name, given the OLD=NEW values of --map."""
     task_paths = {}
     for pair in pairs:
         old, _, new = pair.rpartition("=")

@@ -25,6 +25,6 @@ class Command(BaseCommand):
             require()
         except ImproperlyConfigured as error:
             raise CommandError(str(error)) from error
-        from django_pgbus.observability.mcp.stdio import serve
+        from django_pgbus.observability.mcp.stdio import serve  # This import needs the extra.
 
         serve()

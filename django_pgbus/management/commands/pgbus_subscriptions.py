@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
@@ -53,21 +54,26 @@ class Command(BaseCommand):
         if options["unbind"]:
             self._unbind(options["unbind"], options["pattern"])
         elif options["declare"]:
-            handlers.autodiscover()
-            handlers.autodiscover(own.DISCOVERED, send_signal=False)
-            own.store_for_migrate(
-                all_kinds()
-            )  # Otherwise running workers would restore the terms of their own release.
-            self.stdout.write(f"{subscriptions.declare_for_migrate()} subscriptions declared.")
+            self._declare()
         else:
             self._list()
 
+    def _declare(self) -> None:
+        """Store the code's subscriptions, as `migrate` does."""
+        handlers.autodiscover()
+        # Record this code as a release too. Otherwise running workers would restore the subscriptions of their own.
+        handlers.autodiscover(own.DISCOVERED, send_signal=False)  # every module that a worker imports
+        own.store_for_migrate(all_kinds())
+        count = subscriptions.declare_for_migrate()
+        self.stdout.write(f"{count} subscriptions declared.")
+
     def _unbind(self, handler: str, pattern: str | None) -> None:
-        removed = subscriptions.unbind(handler, pattern, by="pgbus_subscriptions")
-        if not removed:
-            raise CommandError(f"{handler} is not subscribed{f' to {pattern}' if pattern else ''}.")
-        for found in removed:
-            self.stdout.write(f"{handler} unbound from {found}")
+        removed_patterns = subscriptions.unbind(handler, pattern, by="pgbus_subscriptions")
+        if not removed_patterns:
+            to_pattern = f" to {pattern}" if pattern else ""
+            raise CommandError(f"{handler} is not subscribed{to_pattern}.")
+        for removed_pattern in removed_patterns:
+            self.stdout.write(f"{handler} unbound from {removed_pattern}")
         if handler not in subscriptions.unknown([handler]):
             self.stdout.write(
                 "The handler is still in the code, so the next worker start or migrate will subscribe it again."
@@ -75,23 +81,25 @@ class Command(BaseCommand):
 
     def _list(self) -> None:
         """Print the stored subscriptions as a table, and flag those whose handler is not in this codebase."""
-        found = subscriptions.stored()
-        if not found:
+        stored_subscriptions = subscriptions.stored()
+        if not stored_subscriptions:
             self.stdout.write("No handler is subscribed.")
             return
-        unknown = set(subscriptions.unknown(row.handler for row in found))
+        unknown_handlers = set(subscriptions.unknown(subscription.handler for subscription in stored_subscriptions))
         rows = [("pattern", "handler", "queue", "last declared", "")]
-        rows += [
-            (
-                row.pattern,
-                row.handler,
-                row.queue,
-                f"{row.declared_at:%Y-%m-%d %H:%M:%S %Z}",
-                ", ".join(["idempotent"] * row.idempotent + ["not in this code"] * (row.handler in unknown)),
-            )
-            for row in found
-        ]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        for subscription in stored_subscriptions:
+            flags = []
+            if subscription.idempotent:
+                flags.append("idempotent")
+            if subscription.handler in unknown_handlers:
+                flags.append("not in this code")
+            declared_at = f"{subscription.declared_at:%Y-%m-%d %H:%M:%S %Z}"
+            rows.append((subscription.pattern, subscription.handler, subscription.queue, declared_at, ", ".join(flags)))
+        self._write_table(rows)
+
+    def _write_table(self, rows: Sequence[Sequence[str]]) -> None:
+        columns = zip(*rows, strict=True)
+        widths = [max(map(len, column)) for column in columns]
         for row in rows:
             line = "  ".join(text.ljust(width) for text, width in zip(row, widths, strict=True))
             self.stdout.write(line.rstrip())

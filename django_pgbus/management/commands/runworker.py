@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import dataclasses
-import math
 import os
 import sys
-from argparse import ArgumentTypeError, BooleanOptionalAction
-from ipaddress import IPv6Address
+from argparse import BooleanOptionalAction
 from typing import Any, Final
 
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.conf import POOLS
-from django_pgbus.management import celery_options
+from django_pgbus.management import argument_types, celery_options
 from django_pgbus.tasks.lookup import as_worker
-from django_pgbus.worker.config import CELERY_POOLS, make_plan
+from django_pgbus.worker.config import CELERY_POOLS, WorkerPlan, make_plan
 from django_pgbus.worker.console import LEVELS, log_to_stderr
-from django_pgbus.worker.cpus import usable_cpus
 from django_pgbus.worker.django_setup import leave_entry_point, use_database
 
+DEFAULT_VERBOSITY: Final = 1
 IS_POSIX: Final = hasattr(os, "fork")
 if IS_POSIX:  # These modules cannot be imported on Windows.
     from django_pgbus.worker import reloading
@@ -38,12 +36,13 @@ class Command(BaseCommand):
         "options of `celery worker`: -l, -n, --max-tasks-per-child and --max-memory-per-child."
     )
 
+    # True if this process was started as `manage.py runworker`, so that a worker process may rerun that script.
     from_command_line = False
 
     def run_from_argv(self, argv: list[str]) -> None:
         """Run the command, except in a worker process that is rerunning `manage.py` only to set up Django."""
         leave_entry_point()
-        self.from_command_line = argv[1:2] == sys.argv[1:2]
+        self.from_command_line = argv[1:2] == sys.argv[1:2]  # False if a program has passed an `argv` of its own.
         super().run_from_argv(argv)
 
     def execute(self, *args: Any, **options: Any) -> Any:
@@ -51,7 +50,8 @@ class Command(BaseCommand):
         if not IS_POSIX:
             raise CommandError("Workers need Linux or macOS, so on Windows run this command in WSL or a container.")
         if options["reload"] and not reloading.is_child():
-            options["skip_checks"] = True  # The child runs them, and is restarted when the error has been corrected.
+            # This process only restarts a child. The child runs the checks, and is restarted once an error is corrected.
+            options["skip_checks"] = True
         with as_worker():
             return super().execute(*args, **options)
 
@@ -96,26 +96,26 @@ class Command(BaseCommand):
         add("--exclude-queues", metavar="QUEUES", help="Comma-separated queues to exclude from every queue group.")
         add(
             "--threads",
-            type=count,
+            type=argument_types.count,
             help="Number of threads, and of children of the process pool, for each queue group that does not specify one.",
         )
         add(
             "-c",
             "--concurrency",
             metavar="N",
-            type=concurrency,
+            type=argument_types.concurrency,
             help="Like --threads, but the total of all worker processes, as for `celery worker -c`. `auto` is the "
             "number of usable CPUs.",
         )
         add(
             "-P",
             "--pool",
-            type=pool,
+            type=argument_types.pool,
             choices=(*POOLS, *CELERY_POOLS),
             help="Where sync jobs run unless their task chooses: in a thread, or alone in a child process. "
             "It also overrides Celery's worker_pool, and takes Celery's names. `solo` is a single child.",
         )
-        add("--processes", type=count, help="Number of worker processes.")
+        add("--processes", type=argument_types.count, help="Number of worker processes.")
         add(
             "--preload",
             action=BooleanOptionalAction,
@@ -132,7 +132,7 @@ class Command(BaseCommand):
         add(
             "--time-limit",
             metavar="SECONDS",
-            type=positive_seconds,
+            type=argument_types.positive_seconds,
             help="With --burst, stop after this many seconds, as on SIGTERM. Running jobs then get the grace period.",
         )
         add(
@@ -146,39 +146,39 @@ class Command(BaseCommand):
             "--max-jobs",
             "--max-tasks",
             metavar="N",
-            type=count,
+            type=argument_types.count,
             help="Replace a worker process, or a child of the process pool, after it has run N jobs.",
         )
         add(
             "--max-memory",
             metavar="SIZE",
-            type=size,
+            type=argument_types.size,
             help="Replace a worker process or a child once it uses this much memory, such as 512M or 2G.",
         )
         add(
             "--max-age",
             metavar="SECONDS",
-            type=positive_seconds,
+            type=argument_types.positive_seconds,
             help="Replace a worker process after this many seconds.",
         )
         add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
         add(
             "--interval",
             metavar="SECONDS",
-            type=positive_seconds,
+            type=argument_types.positive_seconds,
             help="Maximum time between two polls for new work.",
         )
         add(
             "--grace",
             metavar="SECONDS",
-            type=seconds,
+            type=argument_types.seconds,
             help="How long running jobs may take to finish during shutdown. Celery tasks without acks_late "
             "get unlimited time.",
         )
         add(
             "--health-port",
             metavar="PORT",
-            type=address,
+            type=argument_types.address,
             help="Serve GET /live and /ready on this port, on all interfaces. To use one interface, give an address "
             "such as 127.0.0.1:8001 or [::1]:8001.",
         )
@@ -186,141 +186,57 @@ class Command(BaseCommand):
             "--worker-id",
             "--name",
             metavar="NAME",
-            type=name,
+            type=argument_types.name,
             help="Name shown on the admin's Workers page. Defaults to the host name.",
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the worker, and raise SystemExit if its exit code is not 0."""
         log_level = LEVELS[options["verbosity"]]
-        if options["verbosity"] == 1:
+        if options["verbosity"] == DEFAULT_VERBOSITY:  # Celery's --loglevel applies unless --verbosity says otherwise.
             log_level = options.get("loglevel", log_level)
         log_to_stderr(log_level)
         try:
             if options["database"]:
                 use_database(options["database"])
-            plan = make_plan(
-                queues=options["queues"],
-                equal_queues=options["equal_queues"],
-                events=options["events"],
-                streams=options["streams"],
-                inboxes=options["inboxes"],
-                excluded=options["exclude_queues"],
-                threads=options["threads"],
-                concurrency=options["concurrency"],
-                pool=options["pool"],
-                processes=options["processes"],
-                preload=options["preload"],
-                name=options["worker_id"],
-                poll=options["interval"],
-                grace=options["grace"],
-                health=options["health_port"],
-                burst=options["burst"],
-                time_limit=options["time_limit"],
-                reload=options["reload"],
-                max_jobs=options["max_jobs"],
-                max_memory=options["max_memory"],
-                max_age=options["max_age"],
-                child_max_jobs=options.get("child_max_jobs"),
-                child_max_memory=options.get("child_max_memory"),
-                log_level=log_level,
-                given_log_level=options.get("loglevel"),
-            )
+            plan = _plan_from(options, log_level)
         except (ValueError, TypeError, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
         celery_options.log_differences(options)
         try:
-            code = work(dataclasses.replace(plan, from_command_line=self.from_command_line))
+            exit_code = work(dataclasses.replace(plan, from_command_line=self.from_command_line))
         except CannotStart as error:
             raise CommandError(str(error)) from error
-        if code:
-            raise SystemExit(code)
+        if exit_code:
+            raise SystemExit(exit_code)
 
 
-# --- Argument types for the options of `runworker` ----------------------------------------------------------
-# Each parses a string or raises ArgumentTypeError.
-
-UNITS: Final = {"": 1, "B": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-
-
-def seconds(text: str) -> float:
-    """Parse a number of seconds that may be zero."""
-    try:
-        value = float(text)
-    except ValueError:
-        raise ArgumentTypeError(f"Expected a number of seconds, got {text!r}.") from None
-    if not 0 <= value < math.inf:  # also rejects NaN
-        raise ArgumentTypeError(f"Expected a finite number of seconds that is not negative, got {text!r}.")
-    return value
-
-
-def positive_seconds(text: str) -> float:
-    """Parse a number of seconds greater than zero."""
-    if (value := seconds(text)) == 0:
-        raise ArgumentTypeError(f"Expected a number of seconds above 0, got {text!r}.")
-    return value
-
-
-def count(text: str) -> int:
-    """Parse a positive integer."""
-    try:
-        value = int(text)
-    except ValueError:
-        raise ArgumentTypeError(f"Expected a whole number, got {text!r}.") from None
-    if value < 1:
-        raise ArgumentTypeError(f"Expected a whole number of at least 1, got {value}.")
-    return value
-
-
-def concurrency(text: str) -> int | None:
-    """Parse a positive integer or "auto". As in Celery, 0 or nothing leaves the choice to the settings."""
-    if text.strip().lower() == "auto":
-        return usable_cpus()
-    return None if text in {"", "0"} else count(text)
-
-
-def pool(text: str) -> str:
-    """Return the name of a pool, unless it is one of Celery's pools that have no counterpart."""
-    if text in {"gevent", "eventlet", "custom"}:
-        raise ArgumentTypeError(f"The pool {text!r} is not supported. Use --pool=threads with -c, or --pool=prefork.")
-    return text
-
-
-def size(text: str) -> int:
-    """Parse a size such as 512M, 1.5G or 300000K into bytes. The units are powers of 1024."""
-    bare = text.strip().upper().removesuffix("B").removesuffix("I")
-    unit = bare[-1:] if bare[-1:].isalpha() else ""
-    try:
-        value = float(bare.removesuffix(unit) if unit else bare)
-    except ValueError:
-        value = math.nan
-    if unit not in UNITS or not 0 < value < math.inf:
-        raise ArgumentTypeError(f"Expected an amount of memory, such as 512M or 2G, got {text!r}.")
-    return int(value * UNITS[unit])
-
-
-def address(text: str) -> tuple[str, int]:
-    """Parse "8001", "127.0.0.1:8001" or "[::1]:8001" into (host, port). An empty host means all interfaces."""
-    host, _, port = text.rpartition(":")
-    if not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
-        raise ArgumentTypeError(f"Expected a port, such as 8001 or 127.0.0.1:8001, got {text!r}.")
-    if ":" in host and not (host.startswith("[") and host.endswith("]")) and not _is_ipv6(host):
-        raise ArgumentTypeError(f"Expected an IPv6 address in brackets and a port, such as [::1]:8001, got {text!r}.")
-    return host.removeprefix("[").removesuffix("]"), int(port)
-
-
-def _is_ipv6(host: str) -> bool:
-    try:
-        IPv6Address(host)
-    except ValueError:
-        return False
-    return True
-
-
-def name(text: str) -> str:
-    """Validate and return a worker name."""
-    if not 0 < len(text) < 64 or not text.isprintable():
-        raise ArgumentTypeError(
-            f"Expected a name of 1 to 63 printable characters, got {text!r} ({len(text)} characters)."
-        )
-    return text
+def _plan_from(options: dict[str, Any], log_level: int) -> WorkerPlan:
+    return make_plan(
+        queues=options["queues"],
+        equal_queues=options["equal_queues"],
+        events=options["events"],
+        streams=options["streams"],
+        inboxes=options["inboxes"],
+        excluded=options["exclude_queues"],
+        threads=options["threads"],
+        concurrency=options["concurrency"],
+        pool=options["pool"],
+        processes=options["processes"],
+        preload=options["preload"],
+        name=options["worker_id"],
+        poll=options["interval"],
+        grace=options["grace"],
+        health=options["health_port"],
+        burst=options["burst"],
+        time_limit=options["time_limit"],
+        reload=options["reload"],
+        max_jobs=options["max_jobs"],
+        max_memory=options["max_memory"],
+        max_age=options["max_age"],
+        # Celery's options are present only if they were given.
+        child_max_jobs=options.get("child_max_jobs"),
+        child_max_memory=options.get("child_max_memory"),
+        log_level=log_level,
+        given_log_level=options.get("loglevel"),
+    )

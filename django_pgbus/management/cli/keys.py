@@ -1,0 +1,179 @@
+"""
+`pgbus release` and `limit`, and the option --key of `pause` and `resume`: act on one key.
+
+A key that contains a sensitive argument is shown masked. Its *reference*, "masked:...", is the key in encrypted form, and
+names it without revealing the value.
+"""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Final
+
+from django.core.management.base import CommandError
+
+from django_pgbus.actions import keys as actions
+from django_pgbus.actions.base import Action, Confirmation
+from django_pgbus.limits.rate.policy import MAX_TO
+from django_pgbus.management.cli.base import Options, Subcommand, UsageError, explanation, run_action
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.options import add_confirmation, parse_integer, read_text
+from django_pgbus.postgres.keys import MAX_KEY_BYTES, stored
+from django_pgbus.reporting import inputs
+from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting.keys import Search
+from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.secret_keys import ListedKey
+
+
+def _keys_in_use(search: Search) -> list[ListedKey]:
+    keys: list[ListedKey] = [key for key, _parked in key_names.stopped_keys(search)]
+    keys += [key for key, _parked in key_names.unique_keys(search)]
+    keys += key_names.concurrency_keys(search)
+    keys += key_names.rate_keys(search)
+    return keys
+
+
+def is_in_use(text: str) -> bool:
+    """Return whether `text` names a key that `pgbus locks` lists."""
+    return bool(text and _keys_in_use(Search(text)))
+
+
+def _read_reference(options: Options) -> str:
+    """Return a reference to the key that the user has named. Raise CommandError if it is not in use, unless forced."""
+    text = read_text(options, "key")
+    reference = _reference_to(text)
+    if _keys_in_use(Search(reference)):
+        return reference
+    if text != text.strip():  # The exact text comes first, because a key may itself begin or end with a space.
+        reference = _reference_to(text.strip())
+        if _keys_in_use(Search(reference)):
+            return reference
+    if options.get("force"):
+        return reference
+
+    # A misspelt key must fail, or the operator would believe that the real key changed.
+    similar_keys = _keys_in_use(Search.of(text, any_part=True))
+    hint = inputs.suggestion(text, (key.reference for key in similar_keys))
+    message = f"This key is not in use. {hint or '`pgbus locks --search TEXT --json` finds keys and their references.'}"
+    if "force" in options:  # Not every subcommand has this option.
+        message += " Pass --force to change it anyway."
+    raise CommandError(message)
+
+
+def _reference_to(key_or_reference: str) -> str:
+    """Return a key in encrypted form, even if it is not sensitive. A search by its value would miss one that is."""
+    key = secret_keys.resolve(key_or_reference)
+    if len(key.encode()) > MAX_KEY_BYTES:
+        key = stored(key)  # A long key is stored as its hash.
+    return secret_keys.reference(key, MASK)
+
+
+def _declare_release(parser: ArgumentParser) -> None:
+    parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
+    parser.add_argument(
+        "--kind", choices=("concurrency", "uniqueness"), help="Needed if keys of both kinds have this name."
+    )
+    parser.add_argument(
+        "--discard-parked",
+        action="store_true",
+        help="Cancel the parked jobs of a concurrency key, and release nothing.",
+    )
+    add_confirmation(parser)
+
+
+def _choose_release(options: Options) -> tuple[Action, dict[str, str]]:
+    """
+    Return the action that `pgbus release` stands for with these options, and its query.
+
+    RELEASE frees the slots of a concurrency key, and DISCARD_LOCK frees a uniqueness key.
+    """
+    reference = _read_reference(options)
+    kind = options["kind"]
+    if options["discard_parked"]:
+        if kind == "uniqueness":
+            raise UsageError("--discard-parked needs a concurrency key. Use `pgbus cancel` for other parked jobs.")
+        return actions.DISCARD_PARKED, {"key": reference}
+    if kind == "concurrency":
+        return actions.RELEASE, {"key": reference}
+
+    uniqueness_key = key_names.unique_key(reference)
+    if not kind:  # Go by the kind of key that exists.
+        if not uniqueness_key:
+            return actions.RELEASE, {"key": reference}
+        if actions.RELEASE.find({"key": reference}):
+            raise UsageError("A concurrency key and a uniqueness key have this name. Choose one with --kind.")
+    # The action frees the key only if this job or batch still holds it. It refuses "None".
+    holder_id = uniqueness_key.message if uniqueness_key else None
+    return actions.DISCARD_LOCK, {"key": reference, "job": str(holder_id)}
+
+
+def _release(terminal: Terminal, options: Options) -> None:
+    action, query = _choose_release(options)
+    if options["dry_run"]:
+        target = action.find(query)
+        if target:  # Otherwise `run_action()` reports that there is nothing to release.
+            _print_dry_run(terminal, action.ask(target))
+            return
+    run_action(terminal, action, query, ask=not options["yes"])
+
+
+def _print_dry_run(terminal: Terminal, confirmation: Confirmation) -> None:
+    text = " ".join([str(confirmation.title), *explanation(confirmation)])
+    document = {"key": confirmation.key, "dry_run": True}
+    terminal.result(document, lambda terminal, document: terminal.line(f"{text} Nothing was changed."))
+
+
+def _declare_limit(parser: ArgumentParser) -> None:
+    parser.add_argument("kind", choices=("concurrency", "rate"), help="The kind of limit.")
+    parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
+    parser.add_argument("to", metavar="LIMIT", help="A number, `pause` (the same as 0), or `restore`.")
+    parser.add_argument("--per", type=float, metavar="SECONDS", help="The period of a rate limit.")
+    parser.add_argument("--force", action="store_true", help="Set the limit even if the key is not in use.")
+
+
+def _set_limit(terminal: Terminal, options: Options) -> None:
+    text = str(options["to"]).strip().lower()
+    # `CHOICES` has the limit for each word: 0 for "pause", and None for "restore".
+    limit = actions.CHOICES[text] if text in actions.CHOICES else parse_integer(text, "LIMIT", 0, MAX_TO)
+    has_period = options["per"] is not None
+    needs_period = options["kind"] == "rate" and bool(limit)
+    if has_period != needs_period:
+        raise UsageError("--per is required for a rate limit above 0, and is not allowed otherwise.")
+
+    # Unless "choice" is one of those words, the action's form reads the limit from the options "to" and "per".
+    query = {**options, "key": _read_reference(options), "choice": "pause" if limit == 0 else text}
+    run_action(terminal, actions.SET_LIMIT, query)
+
+
+def pause_key(terminal: Terminal, options: Options) -> None:
+    """Set the concurrency or rate limit of a key to 0."""
+    reference = _read_reference(options)
+    kinds = [kind for kind in ("concurrency", "rate") if key_names.limited_key(kind, reference)]
+    is_forced_and_unused = options["force"] and not kinds
+    if len(kinds) > 1 or is_forced_and_unused:
+        raise UsageError(
+            "Cannot tell whether this is a concurrency key or a rate key. Use `pgbus limit KIND KEY pause`."
+        )
+    kind = kinds[0] if kinds else ""  # The action refuses a key without a limit, such as a uniqueness key.
+    run_action(terminal, actions.SET_LIMIT, {"kind": kind, "key": reference, "choice": "pause"})
+
+
+def resume_key(terminal: Terminal, options: Options) -> None:
+    """End the pause of a key, and close its breaker."""
+    run_action(terminal, actions.RESUME, {"key": _read_reference(options)})
+
+
+RELEASE: Final = Subcommand(
+    name="release",
+    help="Free the slots of a concurrency key or a uniqueness key, or cancel a key's parked jobs.",
+    declare=_declare_release,
+    run=_release,
+)
+LIMIT: Final = Subcommand(
+    name="limit",
+    help="Override, pause or restore the concurrency or rate limit of one key.",
+    declare=_declare_limit,
+    run=_set_limit,
+)
