@@ -92,7 +92,6 @@ FUNCTION_EXISTS = Statement(
     """
 )
 
-# List the pgbus migrations that are recorded as applied.
 APPLIED = Statement(
     sql="""
     SELECT applied.name

@@ -32,23 +32,35 @@ class LongJob:
     task: str
     topic: str | None
     seconds: float
-    usual_seconds: float | None
-    """The average run time of the task, or `None` if no run was counted."""
-    unique_key: BoundKey | None
-    """The uniqueness key that the job holds."""
+    usual_seconds: float | None  # the average run time of the task, or None if no run was counted
+    unique_key: BoundKey | None  # the uniqueness key that the job holds
 
 
 def long_jobs() -> list[LongJob]:
     """Return the jobs that run unusually long, longest first. Unique jobs come before the others, as they stop others."""
     rows = notes_sql.LONG_JOBS.rows(age=LONG_AFTER, **queue_stats.running_params())
-    usual = or_empty(lambda: usual_seconds({row.task for row in rows})) if rows else {}
+    if not rows:
+        return []
 
-    unusual = [row for row in rows if row.seconds >= LONG_FACTOR * usual.get(row.task, 0.0)]
-    unusual.sort(key=lambda row: not row.holds_key)
-    return [LongJob(row.id, row.task, row.topic, row.seconds, usual.get(row.task), _held_key(row)) for row in unusual]
+    # A task without statistics has no average, so each of its jobs counts as unusual after `LONG_AFTER`.
+    average_seconds = or_empty(lambda: usual_seconds({row.task for row in rows}))
+    unusual_rows = [row for row in rows if row.seconds >= LONG_FACTOR * average_seconds.get(row.task, 0.0)]
+    unusual_rows.sort(key=lambda row: not row.holds_key)
+    return [
+        LongJob(
+            id=row.id,
+            task=row.task,
+            topic=row.topic,
+            seconds=row.seconds,
+            usual_seconds=average_seconds.get(row.task),
+            unique_key=_held_key(row),
+        )
+        for row in unusual_rows
+    ]
 
 
 def _held_key(row: Any) -> BoundKey | None:
+    # The job's constraints still name its key after an operator has taken the key away.
     return constraints.parse_or_empty(row.constraints).get(BoundKey) if row.holds_key else None
 
 
@@ -64,10 +76,12 @@ def long_job_notes() -> list[str]:
 def _long_job_note(job: LongJob) -> str:
     sentences = [f"Job {job.id} of {printable(job.task)} has been running for {in_two_units(int(job.seconds))}."]
     if job.usual_seconds is not None:
-        sentences.append(f"The task usually takes {' '.join(age(job.usual_seconds).split())}.")
+        usual_time = " ".join(age(job.usual_seconds).split())  # with plain spaces instead of non-breaking ones
+        sentences.append(f"The task usually takes {usual_time}.")
     if job.unique_key:
         sentences.append(_fate_of_duplicates(job.unique_key))
-    return " ".join([*sentences, f"Run `pgbus show {job.id}` to see where it is."])
+    sentences.append(f"Run `pgbus show {job.id}` to see where it is.")
+    return " ".join(sentences)
 
 
 def _fate_of_duplicates(key: BoundKey) -> str:
@@ -75,29 +89,39 @@ def _fate_of_duplicates(key: BoundKey) -> str:
         return "It is unique, so its duplicates are being dropped."
     if key.is_held_from_enqueue:
         return "It is unique, so its duplicates are being rejected with JobNotUnique."
+    # The key is held only while a job runs, so a duplicate is enqueued and then parked.
     return "It is unique, so its duplicates wait for it."
 
 
 def retry_notes() -> list[str]:
     """Return a note for each of the first keys whose parked jobs wait only for the retries of other jobs."""
-    found = concurrency_stats.held_by_retries(MAX_NOTED_KEYS + 1)
-    noted = {key.key: key for key in found[:MAX_NOTED_KEYS]}
-    holders = notes_sql.HOLDERS_ERRORS.rows(keys=list(noted), limit=MAX_HOLDERS) if noted else ()
-    notes = [_retry_note(noted[holder.key], holder) for holder in holders]
-    if len(found) > MAX_NOTED_KEYS:
+    keys = concurrency_stats.held_by_retries(MAX_NOTED_KEYS + 1)  # One more shows that there are further keys.
+    if not keys:
+        return []
+
+    noted_keys = {key.key: key for key in keys[:MAX_NOTED_KEYS]}
+    # For each key, one job that holds a slot and has the holders' commonest error.
+    holders = notes_sql.HOLDERS_ERRORS.rows(keys=list(noted_keys), limit=MAX_HOLDERS)
+    notes = [_retry_note(noted_keys[holder.key], holder) for holder in holders]
+    if len(keys) > MAX_NOTED_KEYS:
         notes.append("The parked jobs of further keys also wait only for retries.")
     return notes
 
 
 def _retry_note(key: RetryingKey, holder: Any) -> str:
-    """Never advise freeing the slots: a bad job looks like an outage, in which the backlog would use up its attempts."""
-    error = exception_class(holder.exception).rpartition(".")[2]
     sentences = [
-        f"Jobs are parked for the concurrency key {key.label!r}, whose slots are all held by jobs that wait for a retry.",
-        f"Job {holder.id} failed with {error}." if error else "",
-        f"The next retry is due at {timestamp(key.next_retry)}.",
-        "The key is ordered, so no later job may run first." if key.ordered else "",
-        f"If a service is down, run `pgbus pause --key {shlex.quote(key.reference)}` until it is back, so that the jobs "
-        "keep their attempts. A circuit breaker on the task does that automatically.",
+        f"Jobs are parked for the concurrency key {key.label!r}, whose slots are all held by jobs that wait for a retry."
     ]
-    return " ".join(filter(None, sentences))
+    if error := exception_class(holder.exception).rpartition(".")[2]:
+        sentences.append(f"Job {holder.id} failed with {error}.")
+    sentences.append(f"The next retry is due at {timestamp(key.next_retry)}.")
+    if key.ordered:
+        sentences.append("The key is ordered, so no later job may run first.")
+
+    # Never advise freeing the slots. One bad job cannot be told from an outage, in which the parked jobs would then use
+    # up their attempts.
+    sentences.append(
+        f"If a service is down, run `pgbus pause --key {shlex.quote(key.reference)}` until it is back, so that the jobs "
+        "keep their attempts. A circuit breaker on the task does that automatically."
+    )
+    return " ".join(sentences)

@@ -1,10 +1,11 @@
-"""The read-only statements behind `notes.py`."""
+"""The read-only statements that find unusually long jobs, and the errors of jobs that hold slots while they retry."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats_sql import RUNNING_IDS
 
 # Lists the jobs that a live worker has held for longer than `age`, longest first. An operator can take a
-# running job's uniqueness key away, so `holds_key` is read from the keys.
+# running job's uniqueness key away, so `holds_key` is read from the keys. An `until_finished` key belongs to a
+# batch, whose id may equal the job's. `RUNNING_IDS` selects the ids of a bounded number of leased jobs.
 LONG_JOBS = Statement(
     sql=f"""
     SELECT job.id, job.task, job.topic, job.constraints::text AS constraints,
@@ -23,7 +24,7 @@ LONG_JOBS = Statement(
 )
 
 # For each concurrency key, finds the most frequent last error among the first `limit` holders that wait for a retry, and
-# one job that has it.
+# one job that has it. A job that waits for a retry is in `pgbus_delayed`, and `errors` has an element for each failure.
 HOLDERS_ERRORS = Statement(
     sql="""
     SELECT wanted.key, commonest.id, commonest.exception

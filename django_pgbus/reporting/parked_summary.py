@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from django.utils.translation import gettext
 
@@ -26,46 +26,50 @@ class Example:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ParkedSummary:
-    """
-    The texts that describe some parked jobs.
+    """The texts that describe some parked jobs."""
 
-    tasks: each task with its number of jobs, the most frequent first.
-    oldest_wait: empty if no job is due yet.
-    note: says so if the summary covers only some of the jobs.
-    """
-
-    tasks: Sequence[tuple[str, str]]
-    oldest_wait: str
+    tasks: Sequence[tuple[str, str]]  # each task with its number of jobs, the most frequent first
+    oldest_wait: str  # empty if no job is due yet
     examples: Sequence[Example]
-    note: str
+    note: str  # says so if the summary covers only some of the jobs
 
     def sentences(self) -> list[str]:
         """Return the summary for the command line."""
         tasks = ", ".join(f"{task} ({number})" for task, number in self.tasks)
         examples = ", ".join(f"#{job.id} {job.task}({job.preview})" for job in self.examples)
-        parts = {"Jobs per task": tasks, "Oldest wait": self.oldest_wait, "Examples": examples}
-        sentences = [f"{label}: {text}." for label, text in parts.items() if text]
+        texts_by_label = {"Jobs per task": tasks, "Oldest wait": self.oldest_wait, "Examples": examples}
+        sentences = [f"{label}: {text}." for label, text in texts_by_label.items() if text]
         return [*sentences, self.note] if self.note else sentences
 
 
 def summarize(ids: Sequence[int], *, partial: bool) -> ParkedSummary | None:
     """Summarize the jobs in two queries, or return None if none is parked. `partial` means that there are more jobs."""
+    # Each row is one job. The tasks take turns, so the rows begin with one job of each task, the most frequent first.
     rows = parked_summary_sql.PARKED_BY_TASK.rows(ids=list(ids), limit=MAX_TASKS)
     if not rows:
         return None
-    first_of_task = [row for row in rows if row.nth == 1]
-    tasks = [(formatting.printable(row.task), formatting.number(row.number)) for row in first_of_task]
-    if others := rows[0].total - sum(row.number for row in first_of_task):
-        tasks.append((gettext("Other tasks"), formatting.number(others)))
-    oldest = rows[0].oldest
-    examples = rows[:MAX_EXAMPLES]
-    previews = argument_previews(examples)
-    note = gettext("This summary covers only %(number)s of the jobs.") % {"number": formatting.number(len(ids))}
+
+    oldest_seconds = rows[0].oldest  # Every row repeats the longest wait of all the jobs.
+    note = ""
+    if partial:
+        note = gettext("This summary covers only %(number)s of the jobs.") % {"number": formatting.number(len(ids))}
     return ParkedSummary(
-        tasks=tasks,
-        oldest_wait="" if oldest is None else formatting.age(oldest),
-        examples=[
-            Example(id=row.id, task=formatting.printable(row.task), preview=previews[row.id]) for row in examples
-        ],
-        note=note if partial else "",
+        tasks=_jobs_per_task(rows),
+        oldest_wait="" if oldest_seconds is None else formatting.age(oldest_seconds),
+        examples=_examples(rows[:MAX_EXAMPLES]),
+        note=note,
     )
+
+
+def _jobs_per_task(rows: Sequence[Any]) -> list[tuple[str, str]]:
+    # A row's `nth` is the job's place among those of its task. `number` counts that task's jobs, and `total` all jobs.
+    task_rows = [row for row in rows if row.nth == 1]
+    tasks = [(formatting.printable(row.task), formatting.number(row.number)) for row in task_rows]
+    if other_jobs := rows[0].total - sum(row.number for row in task_rows):
+        tasks.append((gettext("Other tasks"), formatting.number(other_jobs)))
+    return tasks
+
+
+def _examples(rows: Sequence[Any]) -> list[Example]:
+    previews = argument_previews(rows)
+    return [Example(id=row.id, task=formatting.printable(row.task), preview=previews[row.id]) for row in rows]

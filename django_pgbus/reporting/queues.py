@@ -1,4 +1,4 @@
-"""Decide what state a queue is in. The admin, the command line, the MCP server and the health report render it."""
+"""Decide what state a queue is in. The admin, the command line and the MCP server render it."""
 
 from __future__ import annotations
 
@@ -35,6 +35,7 @@ class QueueView:
             return "no_worker" if self.has_jobs else "empty_no_worker"
         if self.stats.ready or self.stats.running:
             return "working"
+        # A queue is held up if none of its jobs is ready or running, although a parked one may be due.
         return "parked" if self.stats.is_held_up else "idle"
 
     @property
@@ -45,12 +46,15 @@ class QueueView:
     @property
     def drain_seconds(self) -> float | None:
         """Return how long the jobs that are ready now will take at the current rate, or None if none is succeeding."""
-        rate = self.pace.succeeded if self.stats.ready and self.status == "working" else None
-        return self.stats.ready.number / rate if rate else None
+        successes_per_second = self.pace.succeeded
+        if self.stats.ready and self.status == "working" and successes_per_second:
+            return self.stats.ready.number / successes_per_second
+        return None
 
 
 def queue_views(
     queues: Iterable[QueueStats], workers: Sequence[WorkerStats], paces: Mapping[str, Pace] | None = None
 ) -> list[QueueView]:
-    """Return a view of each queue, without a query."""
-    return [QueueView(queue, serving(queue.name, workers), (paces or {}).get(queue.name, Pace())) for queue in queues]
+    """Return a view of each queue, without a query. `paces` tells how the recent runs of each queue have ended."""
+    paces = paces or {}
+    return [QueueView(queue, serving(queue.name, workers), paces.get(queue.name, Pace())) for queue in queues]

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final, Literal
+from typing import Any, Final, Literal
 from uuid import UUID
 
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import job_status, workers_sql
 
+# What happens to the jobs of an unresponsive worker: it has none, no other worker runs at all, one of their queues has no
+# worker or is paused, or another worker will rerun them.
 Recovery = Literal["no_jobs", "no_workers", "unserved", "paused", "rerun"]
 
 MAX_JOBS_PER_WORKER: Final = 10
@@ -44,16 +46,17 @@ class WorkerJobs:
 NO_JOBS: Final = WorkerJobs(jobs=[], count=Count(0), queues=())
 
 
-def recovery(held: WorkerJobs, now: job_status.SystemSnapshot) -> tuple[Recovery, list[str]]:
+def recovery(held: WorkerJobs, snapshot: job_status.SystemSnapshot) -> tuple[Recovery, list[str]]:
     """Return whether other workers can rerun the jobs of an unresponsive worker, and the queues that prevent it."""
     if not held.count:
         return "no_jobs", []
-    if not any(worker.takes_jobs for worker in now.workers):
+    if not any(worker.takes_jobs for worker in snapshot.workers):
         return "no_workers", []
-    if unserved := now.unserved(held.queues):
-        return "unserved", unserved
-    paused = [queue for queue in held.queues if queue in now.pauses.queues]
-    return "paused" if paused else "rerun", paused
+    if unserved_queues := snapshot.unserved(held.queues):
+        return "unserved", unserved_queues
+    if paused_queues := [queue for queue in held.queues if queue in snapshot.pauses.queues]:
+        return "paused", paused_queues
+    return "rerun", []
 
 
 def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs]:
@@ -65,18 +68,38 @@ def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs
     if per_worker < 1:
         raise ValueError(f"per_worker must be at least 1, got {per_worker}.")
     ids = queue_stats.running_ids()
-    found: dict[UUID, WorkerJobs] = {}
-    for row in workers_sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=MAX_LISTED_JOBS) if ids else ():
-        fields = row._asdict()
-        count, queues = Count(fields.pop("number"), len(ids) >= MAX_COUNT), tuple(fields.pop("queues"))
-        found.setdefault(row.worker, WorkerJobs(jobs=[], count=count, queues=queues)).jobs.append(RunningJob(**fields))
-    return found
+    if not ids:
+        return {}
+
+    may_have_more = len(ids) >= MAX_COUNT
+    jobs_by_worker: dict[UUID, WorkerJobs] = {}
+    # Each row is one job. It also repeats the `number` and the `queues` of all the jobs of its worker.
+    for row in workers_sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=MAX_LISTED_JOBS):
+        if row.worker not in jobs_by_worker:
+            count = Count(row.number, more=may_have_more)
+            jobs_by_worker[row.worker] = WorkerJobs(jobs=[], count=count, queues=tuple(row.queues))
+        jobs_by_worker[row.worker].jobs.append(_running_job(row))
+    return jobs_by_worker
+
+
+def _running_job(row: Any) -> RunningJob:
+    return RunningJob(
+        id=row.id,
+        worker=row.worker,
+        task=row.task,
+        queue=row.queue,
+        claimed_at=row.claimed_at,
+        leased_until=row.leased_until,
+        discard_requested=row.discard_requested,
+        seconds=row.seconds,
+    )
 
 
 def abandoned_ids(ids: Collection[int]) -> frozenset[int]:
     """Return those of the jobs that are held by an unresponsive worker, which cannot receive a request to stop them."""
     if not ids:
         return frozenset()
+    # Both limits are high enough for the statement to return every one of the jobs that is leased.
     jobs = workers_sql.BY_WORKER.rows(ids=sorted(ids), most=len(ids), limit=len(ids))
-    now = job_status.read_snapshot()
-    return frozenset(job.id for job in jobs if job_status.is_abandoned(job, now))
+    snapshot = job_status.read_snapshot()
+    return frozenset(job.id for job in jobs if job_status.is_abandoned(job, snapshot))

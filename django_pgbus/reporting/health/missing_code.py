@@ -3,6 +3,8 @@ The problems of jobs whose code is missing.
 
 A worker parks a job if it lacks the job's code, or a feature of pgbus that the job requires. Both kinds of parked job have
 `waits_for` "feature". Jobs that no worker has parked are found by importing their tasks here.
+
+A problem's `page` names an admin page by its model: "blockedexecution" is Parked jobs, and "message" is Jobs.
 """
 
 from __future__ import annotations

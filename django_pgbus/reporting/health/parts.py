@@ -40,6 +40,7 @@ class Part:
 
 
 # The parts are read in this order. "queues" comes first, because "slots" and "dead" reuse its result.
+# A lambda that only calls its function lets tests replace that function.
 PARTS: Final[dict[str, Part]] = {
     "queues": Part(
         _("queues"), lambda: read_once(queue_stats.queues), ("queuestate", "message", "delayed", "deadletter")

@@ -1,4 +1,8 @@
-"""The problems of queues: jobs that no worker serves, that wait too long, or that wait in a paused queue."""
+"""
+The problems of queues: jobs that no worker serves, that wait too long, or that wait in a paused queue.
+
+A problem's `page` names an admin page by its model, such as "queuestate" for Queues.
+"""
 
 from __future__ import annotations
 
