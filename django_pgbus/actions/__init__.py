@@ -1,7 +1,7 @@
 """
 The actions of an operator, each defined once for the admin and the command line.
 
-An action adds a permission, a confirmation and a message to a change that another folder makes. `keys.py` has those of
+An action adds a permission, a confirmation and a message to a change that another folder makes. `keys/` has those of
 Release and Discard.
 
 An action declares its verb, its permissions, its confirmation and its result. `admin/common/objects.py` renders an action

@@ -1,4 +1,9 @@
-"""An action on one object, such as a queue, a key or a schedule, with its confirmation and its result."""
+"""
+An action on one object, such as a queue, a key or a schedule, with its confirmation and its result.
+
+The admin shows the confirmation as a page, and calls `carry_out()` when its form is posted. A `pgbus` command takes the
+same steps in one go. The form fields that several actions use are at the end.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ from django_pgbus.reporting import inputs
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.parked_summary import ParkedSummary
 
-Data = Mapping[str, Any]
+Data = Mapping[str, Any]  # a query string, a posted form or the options of a command
 EXPECTED_JSON: Final[dict[type | None, Any]] = {
     list: _("Enter a JSON array."),
     dict: _("Enter a JSON object."),
@@ -30,24 +35,30 @@ EXPECTED_JSON: Final[dict[type | None, Any]] = {
 
 
 class RefusedError(Exception):
-    """An action changed nothing. The message is safe to show. `invalid` blames the input, and `failed` an error."""
+    """
+    An action changed nothing. The message is safe to show.
+
+    invalid: the input is to blame. The admin shows the form again, and a command exits as for a usage error.
+    failed: an error is to blame. The admin shows the message as an error instead of a warning, as it does for `invalid`.
+    """
 
     def __init__(self, text: Text, *, invalid: bool = False, failed: bool = False) -> None:
         super().__init__(str(text))
-        self.invalid, self.failed = invalid, invalid or failed
+        self.invalid = invalid
+        self.failed = invalid or failed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Confirmation:
-    """What the operator is asked. `warning` says what the action does and what is lost, and `stands` how things are now."""
+    """What the operator is asked, on a page or in a terminal."""
 
     title: Text
-    warning: Text = ""
-    stands: Text = ""
-    aside: Text = ""
+    warning: Text = ""  # What the action does, and what is lost.
+    stands: Text = ""  # How things stand now, such as a queue's job counts.
+    aside: Text = ""  # A note below those two paragraphs.
     button: Text = ""  # Without a button, the action cannot be confirmed.
-    destroys: bool = False
-    stern: bool = False
+    destroys: bool = False  # Styles the button as dangerous.
+    stern: bool = False  # Highlights the warning.
     key: str = ""  # A masked key to show, if the title does not name the object.
     hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
     type_number: int | None = None  # The number of jobs, which the operator must type in the admin.
@@ -86,9 +97,10 @@ class Operator:
 
         def transition() -> int:
             with transaction.atomic(using=database()):
-                if done := apply():
-                    self(about, text(done) if callable(text) else text)
-                return done
+                number_changed = apply()
+                if number_changed:
+                    self(about, text(number_changed) if callable(text) else text)
+                return number_changed
 
         return retrying(transition)
 
@@ -110,18 +122,18 @@ class Action(ABC):
         """Return the object that the query string or the command's options name, or None if there is none."""
 
     @abstractmethod
-    def ask(self, found: Any) -> Confirmation:
-        """Return the confirmation."""
+    def ask(self, target: Any, /) -> Confirmation:
+        """Return the confirmation for the object that `find` has returned."""
 
     @abstractmethod
-    def carry_out(self, found: Any, data: Data, log: Operator) -> Result | Confirmation:
+    def carry_out(self, target: Any, /, data: Data, log: Operator) -> Result | Confirmation:
         """
         Run and log the action. `data` has the confirmation's hidden values and the cleaned values of the form.
 
         An action that takes several requests in the admin returns the page that continues it.
         """
 
-    def form(self, found: Any, data: Data | None) -> Form | None:
+    def form(self, target: Any, /, data: Data | None) -> Form | None:
         """Return the form for the action's inputs, bound to `data`, or None if it has no inputs."""
         return None
 
@@ -131,9 +143,10 @@ class Action(ABC):
 
     def get(self, query: Data) -> Any:
         """Return the object that `find` returns, or raise RefusedError."""
-        if (found := self.find(query)) is None:
+        target = self.find(query)
+        if target is None:
             raise RefusedError(self.gone)
-        return found
+        return target
 
 
 class FutureField(CharField):
@@ -142,7 +155,8 @@ class FutureField(CharField):
     def clean(self, value: Any) -> datetime | timedelta | None:
         """Return the duration or time, or None if the field is empty."""
         try:
-            return inputs.parse_future(text) if (text := super().clean(value)) else None
+            text = super().clean(value)
+            return inputs.parse_future(text) if text else None
         except ValueError as error:
             raise ValidationError(str(error)) from None
 
@@ -162,7 +176,8 @@ class JSONField(Field):
 def parse_json(value: Any, kind: type | None) -> Any:
     """Return the value of a JSON text, or an empty `kind` for no text. `call_command()` may pass a parsed value."""
     if value is None or (isinstance(value, str) and not value.strip()):
-        return kind and kind()
+        return None if kind is None else kind()
+
     expected = EXPECTED_JSON[kind]
     try:
         value = json.loads(value) if isinstance(value, str) else value
@@ -172,8 +187,8 @@ def parse_json(value: Any, kind: type | None) -> Any:
             "writes true, false and null in lower case, and has no comma after the last item."
         )
         raise ValidationError(f"{expected} {cause % {'line': error.lineno, 'column': error.colno}}") from None
-    except (ValueError, RecursionError):
+    except (ValueError, RecursionError):  # A number is too long, or the nesting is too deep.
         raise ValidationError(expected) from None
-    if not isinstance(value, kind or object):
+    if kind is not None and not isinstance(value, kind):
         raise ValidationError(expected)
     return value

@@ -1,10 +1,11 @@
-"""Enqueue a task by hand."""
+"""Enqueue a task by hand, with arguments that the operator enters as JSON in the admin or on the command line."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any, Final
 
 from django import forms
@@ -47,9 +48,9 @@ def masking_errors(attempt: str) -> Iterator[None]:
     except ConcurrencyLimitExceeded:
         raise RefusedError(gettext("No job was enqueued: the concurrency limit is reached.")) from None
     except Exception as error:  # The project's own code, such as a function that computes a key, may raise anything.
-        kind = type(error).__name__
-        logger.error("Failed to %s: %s.", attempt, kind)
-        raise RefusedError(gettext("The action failed with %(error)s.") % {"error": kind}, failed=True) from None
+        error_name = type(error).__name__
+        logger.error("Failed to %s: %s.", attempt, error_name)
+        raise RefusedError(gettext("The action failed with %(error)s.") % {"error": error_name}, failed=True) from None
 
 
 class EnqueueForm(forms.Form):
@@ -77,6 +78,14 @@ class EnqueueForm(forms.Form):
         return task
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EnqueueRequest:
+    """What the admin or the command decides, apart from the form's values."""
+
+    allowed_tasks: Sequence[str] | None  # None allows any task.
+    task_options: Data  # for `Task.using()`, such as the queue
+
+
 class Enqueue(Action):
     """Enqueue one job. The query has the `allowed` tasks, or None for any, and the task `options` to override."""
 
@@ -85,18 +94,21 @@ class Enqueue(Action):
     permissions = ("pgbus.view_message", "pgbus.enqueue_task")
     gone = _('No task can be enqueued here. List the allowed tasks in PGBUS["ENQUEUEABLE_TASKS"].')
 
-    def find(self, query: Data) -> Data | None:
-        """Return the query, unless it allows no task."""
-        return None if query["allowed"] == () else query
+    def find(self, query: Data) -> EnqueueRequest | None:
+        """Return the request, or None if it allows no task."""
+        if query["allowed"] == ():
+            return None
+        return EnqueueRequest(allowed_tasks=query["allowed"], task_options=query.get("options", {}))
 
-    def form(self, found: Data, data: Data | None) -> EnqueueForm:
+    def form(self, request: EnqueueRequest, data: Data | None) -> EnqueueForm:
         """Return the form. A task that is not allowed is refused before it is imported."""
         form = EnqueueForm(data)
-        if (allowed := found["allowed"]) is not None:
-            form.fields["task"] = forms.ChoiceField(label=_("Task"), choices=[(path, path) for path in allowed])
+        if request.allowed_tasks is not None:
+            choices = [(path, path) for path in request.allowed_tasks]
+            form.fields["task"] = forms.ChoiceField(label=_("Task"), choices=choices)
         return form
 
-    def ask(self, found: Data) -> Confirmation:
+    def ask(self, request: EnqueueRequest) -> Confirmation:
         """Return the confirmation."""
         return Confirmation(
             title=_("Enqueue a task"),
@@ -104,48 +116,60 @@ class Enqueue(Action):
             button=self.label,
         )
 
-    def carry_out(self, found: Data, data: Data, log: Operator) -> Result:
+    def carry_out(self, request: EnqueueRequest, data: Data, log: Operator) -> Result:
         """Enqueue the job. The log entry names the task and the job, but no argument."""
-        with masking_errors(f"enqueue {data['task'].module_path}"), transaction.atomic(using=database()):
-            result, created = _enqueue(data, found.get("options", {}))
-            if (id := parsed_id(result.id)) is None or (job := stats.job(id)) is None:
-                text = _("The job was dropped, because its uniqueness key is held or its concurrency limit is reached.")
-                raise RefusedError(text)
-            document = {name: getattr(job, name) for name in ("id", "task", "queue", "state", "due_at")}
-            named = {**document, "time": formatting.timestamp(job.due_at)}
+        task = data["task"]
+        with masking_errors(f"enqueue {task.module_path}"), transaction.atomic(using=database()):
+            task_result, created = _enqueue(data, request.task_options)
+            job = _stored_job(task_result)
+            document = {"id": job.id, "task": job.task, "queue": job.queue, "state": job.state, "due_at": job.due_at}
+            params = {**document, "time": formatting.timestamp(job.due_at)}
+
             # A debounced call creates no job, but postpones the existing one and replaces its arguments.
-            if changed := created or bool(getattr(data["task"], "debounce", None)):
-                log(
-                    apps.get_model("pgbus", "Message")(id=job.id, task=job.task),
-                    gettext("Enqueued %(task)s by hand.") % named,
-                )
+            changed = created or bool(getattr(task, "debounce", None))
+            if changed:
+                message = apps.get_model("pgbus", "Message")(id=job.id, task=job.task)
+                log(message, gettext("Enqueued %(task)s by hand.") % params)
+
         if not created:
             text = _("No new job was created: job %(id)s has the same uniqueness or debounce key.")
         elif job.due_at:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s, due %(time)s).")
         else:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s).")
-        return Result(text % named, changed, document={**document, "created": created}, idempotent=True)
+        return Result(text % params, changed=changed, document={**document, "created": created}, idempotent=True)
 
 
 def _enqueue(data: Data, options: Data) -> tuple[AnyTaskResult, bool]:
     """Return the job's result, and whether the job is new. The backend checks the arguments before it runs any SQL."""
-    created: list[str] = []
+    new_ids: list[str] = []
 
     def remember(task_result: AnyTaskResult, **kwargs: Any) -> None:
-        created.append(task_result.id)
+        new_ids.append(task_result.id)
 
     # A duplicate or a debounced call returns the result of an existing job. Only the signal tells them from a new job.
     task_enqueued.connect(remember)
     try:
-        result = data["task"].using(run_after=data["run_after"], **options).enqueue(*data["args"], **data["kwargs"])
+        task = data["task"].using(run_after=data["run_after"], **options)
+        result = task.enqueue(*data["args"], **data["kwargs"])
     except (JobNotUnique, ConcurrencyLimitExceeded):
-        raise
+        raise  # Their messages quote the key, so `masking_errors()` replaces them.
     except (PgbusError, InvalidTask) as error:
         raise RefusedError(str(error), invalid=True) from None
     finally:
         task_enqueued.disconnect(remember)
-    return result, result.id in created
+    return result, result.id in new_ids
+
+
+def _stored_job(task_result: AnyTaskResult) -> stats.JobDetails:
+    """Return the result's job. A task's `on_conflict` may drop a job without an error, and then there is none."""
+    id = parsed_id(task_result.id)
+    job = None if id is None else stats.job(id)
+    if job is None:
+        raise RefusedError(
+            _("The job was dropped, because its uniqueness key is held or its concurrency limit is reached.")
+        )
+    return job
 
 
 ENQUEUE: Final = Enqueue()

@@ -1,4 +1,9 @@
-"""Pause, resume and purge a queue."""
+"""
+Pause, resume and purge a queue.
+
+Each action finds its queue, describes the change in `ask()`, and makes it once the operator has confirmed. A result's
+`document` is what the command prints with `--json`.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +12,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from django import forms
 from django.apps import apps
@@ -28,27 +34,36 @@ from django_pgbus.reporting import formatting, inputs
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.workflows.stats import parked_descendants
 
+if TYPE_CHECKING:
+    from django_pgbus.queues.models import QueueState
+
 
 class QueueAction(Action):
     """An action on the queue `name`. With `force`, the queue need not have been used yet."""
 
     permissions = ("pgbus.view_queuestate", "pgbus.pause_queue")
-    any_case = True
+    corrects_case = True  # Whether "Mail" may stand for the queue "mail".
 
     def find(self, query: Data) -> Any:
         """Return the queue's name. A misspelt name must fail, or the operator would believe that the real queue changed."""
-        known = stats.names()
+        known_names = stats.names()
+        name = query["name"]
+        if name not in known_names:
+            name = name.strip()
         try:
-            name = queue.check_name(query["name"] if query["name"] in known else query["name"].strip())
+            name = queue.check_name(name)
         except InvalidQueue as error:
             raise RefusedError(str(error), invalid=True) from error
-        if name in known or query.get("force") or len(known) >= stats.MAX_QUEUES:
+
+        if name in known_names or query.get("force"):
             return name
-        if self.any_case:
-            with suppress(ValueError):
-                return inputs.resolve_name(name, known)
+        if len(known_names) >= stats.MAX_QUEUES:  # The list is cut off, so the queue may exist after all.
+            return name
+        if self.corrects_case:
+            with suppress(ValueError):  # No queue matches, or several do.
+                return inputs.resolve_name(name, known_names)
         text = gettext("There is no queue %(queue)s.") % {"queue": name}
-        raise RefusedError(f"{text} {inputs.suggestion(name, known)}".strip())
+        raise RefusedError(f"{text} {inputs.suggestion(name, known_names)}".strip())
 
 
 class PauseForm(forms.Form):
@@ -67,67 +82,96 @@ class Pause(QueueAction):
     name = "pause"
     label = _("Pause")
 
-    def form(self, found: str, data: Data | None) -> PauseForm:
+    def form(self, queue_name: str, data: Data | None) -> PauseForm:
         """Return the form for the end of the pause."""
         return PauseForm(data)
 
-    def ask(self, found: str) -> Confirmation:
+    def ask(self, queue_name: str) -> Confirmation:
         """Return the confirmation, which mentions a pause that is in effect."""
-        before = stats.pauses().queues.get(found)
-        text = gettext("The queue is already paused (%(pause)s). What you enter here replaces the end of that pause.")
+        aside = ""
+        if current_pause := stats.pauses().queues.get(queue_name):
+            text = gettext(
+                "The queue is already paused (%(pause)s). What you enter here replaces the end of that pause."
+            )
+            aside = text % {"pause": _describe_pause(current_pause)}
         return Confirmation(
-            title=gettext("Pause queue %(queue)s?") % {"queue": found},
+            title=gettext("Pause queue %(queue)s?") % {"queue": queue_name},
             warning=_(
                 "Workers will stop taking jobs from this queue within a second. Running jobs will finish. All other "
                 "jobs will wait until the queue is resumed."
             ),
-            stands=_counts(operations.queue_contents(found)),
-            aside=text % {"pause": _described(before)} if before else "",
+            stands=_describe_counts(operations.queue_contents(queue_name)),
+            aside=aside,
             button=_("Pause queue"),
-            context={"notes": _slot_notes(found)},
+            context={"notes": _slot_notes(queue_name)},
         )
 
-    def carry_out(self, found: str, data: Data, log: Operator) -> Result:
-        """Pause the queue."""
+    def carry_out(self, queue_name: str, data: Data, log: Operator) -> Result:
+        """Pause the queue. Nothing is logged if it was already paused with the same end."""
         with transaction.atomic(using=database()):
             try:
-                before, after = operations.replace_pause(found, log.by, data["until"])
+                old_pause, new_pause = operations.replace_pause(queue_name, log.by, data["until"])
             except ValueError:
                 text = gettext("A pause with an end may last at most %(days)s days.")
                 raise RefusedError(text % {"days": queue.MAX_TIMED_PAUSE.days}, invalid=True) from None
-            if after is None:
+            if new_pause is None:
                 raise RefusedError(gettext("Nothing was changed: the end must be in the future."), invalid=True)
-            named = {"queue": found, "time": formatting.timestamp(after.until)}
-            if changed := before is None or before.until != after.until:
-                end = {"time": formatting.dated_timestamp(after.until)}
-                entry = gettext("Paused until %(time)s.") % end if after.until else gettext("Paused.")
-                log(apps.get_model("pgbus", "QueueState")(queue=found), entry)
+
+            params = {"queue": queue_name, "time": formatting.timestamp(new_pause.until)}
+            changed = old_pause is None or old_pause.until != new_pause.until
+            if changed:
+                log(_logged_as(queue_name), _pause_log_text(new_pause))
+
         if not changed:
             text = gettext("Nothing was changed: queue %(queue)s was already paused.")
-        elif after.until:
+        elif new_pause.until:
             text = gettext("Queue %(queue)s is paused until %(time)s. Running jobs will finish.")
         else:
             text = gettext("Queue %(queue)s is paused.")
-        replaced = gettext("This replaces the earlier pause (%(pause)s).")
-        notes = [replaced % {"pause": _described(before)}] if before and changed else []
-        notes += _slot_notes(found)
-        document = {"queue": found, "paused": True, "was_paused": before is not None, "paused_until": after.until}
-        return Result(text % named, changed, notes, document, idempotent=True)
+
+        notes = []
+        if old_pause and changed:
+            notes.append(
+                gettext("This replaces the earlier pause (%(pause)s).") % {"pause": _describe_pause(old_pause)}
+            )
+        notes += _slot_notes(queue_name)
+
+        document = {
+            "queue": queue_name,
+            "paused": True,
+            "was_paused": old_pause is not None,
+            "paused_until": new_pause.until,
+        }
+        return Result(text % params, changed=changed, notes=notes, document=document, idempotent=True)
 
 
-def _slot_notes(name: str) -> list[str]:
-    return [slots.explain_pause() for slots in held_slots([name]).values()]
+def _logged_as(queue_name: str) -> QueueState:
+    """Return the object whose history in the admin log lists the changes to a queue."""
+    return apps.get_model("pgbus", "QueueState")(queue=queue_name)
 
 
-def _described(pause: QueuePause) -> str:
+def _pause_log_text(pause: QueuePause) -> str:
+    if pause.until:
+        return gettext("Paused until %(time)s.") % {"time": formatting.dated_timestamp(pause.until)}
+    return gettext("Paused.")
+
+
+def _slot_notes(queue_name: str) -> list[str]:
+    """Return warnings about the concurrency slots that the queue's jobs keep during a pause."""
+    return [slots.explain_pause() for slots in held_slots([queue_name]).values()]
+
+
+def _describe_pause(pause: QueuePause) -> str:
     text = gettext("until %(time)s, by %(person)s") if pause.until else gettext("without an end, by %(person)s")
     person = formatting.printable(pause.by) or gettext("an unknown user")
     return text % {"time": formatting.timestamp(pause.until), "person": person}
 
 
-def _counts(contents: QueueContents) -> str:
+def _describe_counts(contents: QueueContents) -> str:
     return gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
-        name: formatting.count(getattr(contents, name)) for name in ("ready", "running", "delayed")
+        "ready": formatting.count(contents.ready),
+        "running": formatting.count(contents.running),
+        "delayed": formatting.count(contents.delayed),
     }
 
 
@@ -137,25 +181,22 @@ class Resume(QueueAction):
     name = "resume"
     label = _("Resume")
 
-    def ask(self, found: str) -> Confirmation:
+    def ask(self, queue_name: str) -> Confirmation:
         """Return the confirmation."""
         return Confirmation(
-            title=gettext("Resume queue %(queue)s?") % {"queue": found},
+            title=gettext("Resume queue %(queue)s?") % {"queue": queue_name},
             warning=_("Workers will start taking jobs from this queue again immediately."),
-            stands=_counts(operations.queue_contents(found)),
+            stands=_describe_counts(operations.queue_contents(queue_name)),
             button=_("Resume queue"),
         )
 
-    def carry_out(self, found: str, data: Data, log: Operator) -> Result:
+    def carry_out(self, queue_name: str, data: Data, log: Operator) -> Result:
         """Resume the queue."""
-        done = log.change(
-            apps.get_model("pgbus", "QueueState")(queue=found),
-            lambda: operations.resume_queue(found, log.by),
-            gettext("Resumed."),
-        )
-        text = gettext("Queue %(queue)s was resumed.") if done else gettext("Queue %(queue)s was not paused.")
-        document = {"queue": found, "paused": False, "was_paused": done, "paused_until": None}
-        return Result(text % {"queue": found}, bool(done), document=document, idempotent=True)
+        resume = partial(operations.resume_queue, queue_name, log.by)
+        was_paused = log.change(_logged_as(queue_name), resume, gettext("Resumed."))
+        text = gettext("Queue %(queue)s was resumed.") if was_paused else gettext("Queue %(queue)s was not paused.")
+        document = {"queue": queue_name, "paused": False, "was_paused": was_paused, "paused_until": None}
+        return Result(text % {"queue": queue_name}, changed=bool(was_paused), document=document, idempotent=True)
 
 
 class Purge(QueueAction):
@@ -168,40 +209,47 @@ class Purge(QueueAction):
     name = "purge"
     label = _("Purge")
     permissions = ("pgbus.view_queuestate", "pgbus.discard_job")
-    any_case = False  # A guess must not decide which jobs are lost.
+    corrects_case = False  # A guess must not decide which jobs are lost.
 
     def find(self, query: Data) -> QueueContents:
         """Return the queue's job counts."""
         return operations.queue_contents(super().find(query))
 
-    def ask(self, found: QueueContents) -> Confirmation:
+    def ask(self, contents: QueueContents) -> Confirmation:
         """Return the confirmation, which names the unfinished work that would be lost."""
-        total, named = found.purgeable, {"queue": found.queue}
+        total = contents.purgeable
+        params = {"queue": contents.queue}
         if not total:
-            title = gettext("Queue %(queue)s has no ready or delayed jobs.") % named
-            return Confirmation(title=title, aside=self.parked_note(found))
-        ids, partial = first_matches(JobFilter(queue=found.queue, states=("ready", "delayed")))
-        lost = losses(ids, partial=partial)
-        if lost and found.parked:  # The parked children of a purged workflow do not remain.
-            remaining = max(0, found.parked.number - parked_descendants(ids, found.queue).number)
-            found = replace(found, parked=Count(remaining, found.parked.more))
+            title = gettext("Queue %(queue)s has no ready or delayed jobs.") % params
+            return Confirmation(title=title, aside=self.parked_note(contents))
+
+        ids, has_more = first_matches(JobFilter(queue=contents.queue, states=("ready", "delayed")))
+        loss_warnings = losses(ids, partial=has_more)
+        if loss_warnings and contents.parked:
+            # Parked jobs remain, except the children of a purged workflow. Such a workflow always causes a warning.
+            parked_children = parked_descendants(ids, contents.queue)
+            remaining = max(0, contents.parked.number - parked_children.number)
+            contents = replace(contents, parked=Count(remaining, contents.parked.more))
+
         warning = gettext(
             "The ready and delayed jobs of this queue, including retries, will be cancelled and will never run. "
             "Running jobs, dead letters and jobs added from now on are not affected."
         )
         return Confirmation(
-            title=gettext("Purge queue %(queue)s?") % named,
-            warning=" ".join([warning, *lost]),
-            stern=bool(lost),
-            stands=_counts(found),
-            aside=self.parked_note(found),
+            title=gettext("Purge queue %(queue)s?") % params,
+            warning=" ".join([warning, *loss_warnings]),
+            stern=bool(loss_warnings),
+            stands=_describe_counts(contents),
+            aside=self.parked_note(contents),
             button=ngettext("Purge %(number)s job", "Purge %(number)s jobs", total.number)
             % {"number": formatting.count(total)},
             destroys=True,
             type_number=total.shown,
         )
 
-    def batches(self, found: QueueContents, seen_at: datetime, log: Operator, after: int = 0) -> Iterator[PurgedBatch]:
+    def batches(
+        self, contents: QueueContents, seen_at: datetime, log: Operator, after: int = 0
+    ) -> Iterator[PurgedBatch]:
         """Cancel and log the jobs after the id `after`, and yield after each transaction."""
 
         def record(ids: Sequence[int]) -> None:
@@ -210,57 +258,78 @@ class Purge(QueueAction):
                 "Purged %(number)s jobs (IDs from %(first)s to %(last)s).",
                 len(ids),
             ) % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]}
-            log(apps.get_model("pgbus", "QueueState")(queue=found.queue), text)
+            log(_logged_as(contents.queue), text)
 
-        return operations.purge_queue(found.queue, seen_at, after=after, record=record)
+        return operations.purge_queue(contents.queue, seen_at, after=after, record=record)
 
-    def result(self, found: QueueContents, done: int) -> Result:
-        """Return the result, with notes about the jobs that are still in the queue."""
-        now = operations.queue_contents(found.queue)
-        text = ngettext(
-            "Purged queue %(queue)s: %(number)s job was cancelled.",
-            "Purged queue %(queue)s: %(number)s jobs were cancelled.",
-            done,
-        )
-        if not done:
+    def result(self, contents: QueueContents, done: int) -> Result:
+        """Return the result of a purge that has cancelled `done` jobs. `contents` is the queue before the purge."""
+        remainder = operations.queue_contents(contents.queue)
+        if done:
+            text = ngettext(
+                "Purged queue %(queue)s: %(number)s job was cancelled.",
+                "Purged queue %(queue)s: %(number)s jobs were cancelled.",
+                done,
+            )
+        else:
             text = gettext("Nothing was changed: queue %(queue)s had no ready or delayed jobs.")
-        left = ngettext(
-            "%(number)s job is still in the queue. A purge leaves jobs that are new or have changed their state, "
-            "such as a parked job that took over the slot or key of a purged one.",
-            "%(number)s jobs are still in the queue. A purge leaves jobs that are new or have changed their state, "
-            "such as a parked job that took over the slot or key of a purged one.",
-            now.purgeable.number,
-        )
-        running = ngettext(
-            "%(number)s running job was not purged.", "%(number)s running jobs were not purged.", now.running.number
-        )
-        counted = ((left, now.purgeable), (running, now.running))
-        notes = [note % {"number": formatting.count(count)} for note, count in counted if count]
         return Result(
-            text % {"queue": found.queue, "number": formatting.number(done)},
-            bool(done),
-            [*notes, *filter(None, [self.parked_note(now)])],
-            self.document(now) | {"matched": found.purgeable, "discarded": done},
+            text % {"queue": contents.queue, "number": formatting.number(done)},
+            changed=bool(done),
+            notes=self._remainder_notes(remainder),
+            document=self.document(remainder) | {"matched": contents.purgeable, "discarded": done},
             idempotent=True,
         )
 
-    def document(self, found: QueueContents) -> dict[str, Any]:
-        """Return the document of a purge that has not cancelled anything."""
-        counts = {"matched": found.purgeable, "discarded": 0, "running": found.running, "parked": found.parked}
-        return {"queue": found.queue, "dry_run": False, **counts}
+    def _remainder_notes(self, remainder: QueueContents) -> list[str]:
+        """Return a sentence for each kind of job that is still in the queue after a purge."""
+        notes = []
+        if remainder.purgeable:
+            text = ngettext(
+                "%(number)s job is still in the queue. A purge leaves jobs that are new or have changed their state, "
+                "such as a parked job that took over the slot or key of a purged one.",
+                "%(number)s jobs are still in the queue. A purge leaves jobs that are new or have changed their state, "
+                "such as a parked job that took over the slot or key of a purged one.",
+                remainder.purgeable.number,
+            )
+            notes.append(text % {"number": formatting.count(remainder.purgeable)})
+        if remainder.running:
+            text = ngettext(
+                "%(number)s running job was not purged.",
+                "%(number)s running jobs were not purged.",
+                remainder.running.number,
+            )
+            notes.append(text % {"number": formatting.count(remainder.running)})
+        if parked_note := self.parked_note(remainder):
+            notes.append(parked_note)
+        return notes
 
-    def parked_note(self, found: QueueContents, *, counted: bool = True) -> str:
-        """Return how many parked jobs a purge leaves, or "" if there are none."""
-        command = f"pgbus cancel --queue {shlex.quote(found.queue)}"
+    def document(self, contents: QueueContents) -> dict[str, Any]:
+        """Return what `--json` prints about a purge that has not cancelled anything."""
+        return {
+            "queue": contents.queue,
+            "dry_run": False,
+            "matched": contents.purgeable,
+            "discarded": 0,
+            "running": contents.running,
+            "parked": contents.parked,
+        }
+
+    def parked_note(self, contents: QueueContents, *, counted: bool = True) -> str:
+        """Return how many parked jobs a purge leaves, or "" if there are none. `counted=False` hides the number."""
+        command = f"pgbus cancel --queue {shlex.quote(contents.queue)}"
         advice = gettext("To cancel all unfinished jobs of the queue, run “%(command)s”.") % {"command": command}
-        if not counted or (found.parked.more and not found.parked.number):  # The number is hidden or unknown.
+        is_number_unknown = contents.parked.more and not contents.parked.number  # Counting stopped before it found any.
+        if not counted or is_number_unknown:
             return gettext("A purge leaves parked jobs.") + " " + advice
+        if not contents.parked:
+            return ""
         text = ngettext(
             "%(number)s parked job remains in this queue and can still run.",
             "%(number)s parked jobs remain in this queue and can still run.",
-            found.parked.number,
+            contents.parked.number,
         )
-        return text % {"number": formatting.count(found.parked)} + " " + advice if found.parked else ""
+        return text % {"number": formatting.count(contents.parked)} + " " + advice
 
 
 PAUSE: Final = Pause()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from django.apps import apps
@@ -24,12 +23,18 @@ from django_pgbus.tasks.lookup import task_at
 if TYPE_CHECKING:
     from django_pgbus.schedules.models import Schedule
 
-MAX_COMPARED_NAMES: Final = 10_000
+MAX_COMPARED_NAMES: Final = 10_000  # The most schedules whose names are compared with one that has no exact match.
 
 
 @dataclass(kw_only=True)
 class ScheduleAction(Action):
-    """An action on the schedule `name`. `perform` takes the operator's name, and returns the fields of the document."""
+    """
+    An action on the schedule that the query's `name` names.
+
+    perform: takes the schedule and the operator's name, makes the change, and returns fields for the JSON document.
+    done, logged: the message for the operator and the text of the admin log entry. Both may use those fields.
+    applies_to: whether the admin shows the action's button for a schedule.
+    """
 
     name: str
     permissions: tuple[str, ...]
@@ -45,36 +50,41 @@ class ScheduleAction(Action):
     def find(self, query: Data) -> Schedule | None:
         """Return the schedule. Its name may differ in case if no other schedule matches."""
         schedules = apps.get_model("pgbus", "Schedule").objects.using(database()).only("name", "task")
-        if found := schedules.filter(name=query["name"]).first():
-            return found
+        if exact_match := schedules.filter(name=query["name"]).first():
+            return exact_match
+
         names = schedules.order_by("name").values_list("name", flat=True)[:MAX_COMPARED_NAMES]
         try:
             return schedules.filter(name=inputs.resolve_name(query["name"], names)).first()
         except ValueError as error:
             raise RefusedError(gettext("No such schedule: %(reason)s") % {"reason": error}) from None
 
-    def ask(self, found: Schedule) -> Confirmation:
+    def ask(self, schedule: Schedule) -> Confirmation:
         """Return the confirmation."""
-        title = self.question % {"name": formatting.printable(found.name)}
+        title = self.question % {"name": formatting.printable(schedule.name)}
         return Confirmation(title=title, warning=self.warning, button=self.label, destroys=self.destroys)
 
-    def carry_out(self, found: Schedule, data: Data, log: Operator) -> Result:
+    def carry_out(self, schedule: Schedule, data: Data, log: Operator) -> Result:
         """Change the schedule and write the log entry in one transaction."""
-        with masking_errors(f"{self.name} schedule {found.name!r}"), transaction.atomic(using=database()):
+        with masking_errors(f"{self.name} schedule {schedule.name!r}"), transaction.atomic(using=database()):
             try:
-                document = {"schedule": found.name, **self.perform(found, log.by)}
+                document = {"schedule": schedule.name, **self.perform(schedule, log.by)}
             except ScheduleDoesNotExist:
                 raise RefusedError(gettext("The schedule no longer exists.")) from None
-            log(found, self.logged % document, deleted=self.destroys)
-        return Result(self.done % {**document, "name": formatting.printable(found.name)}, document=document)
+            log(schedule, self.logged % document, deleted=self.destroys)
+        return Result(self.done % {**document, "name": formatting.printable(schedule.name)}, document=document)
 
 
-def _switch(schedule: Schedule, by: str, *, paused: bool) -> dict[str, Any]:
-    if not (operations.pause_schedule if paused else operations.resume_schedule)(schedule.name, by=by):
-        raise RefusedError(
-            gettext("The schedule is already paused.") if paused else gettext("The schedule is not paused.")
-        )
-    return {"paused": paused}
+def _pause(schedule: Schedule, by: str) -> dict[str, Any]:
+    if not operations.pause_schedule(schedule.name, by=by):
+        raise RefusedError(gettext("The schedule is already paused."))
+    return {"paused": True}
+
+
+def _resume(schedule: Schedule, by: str) -> dict[str, Any]:
+    if not operations.resume_schedule(schedule.name, by=by):
+        raise RefusedError(gettext("The schedule is not paused."))
+    return {"paused": False}
 
 
 def _run(schedule: Schedule, by: str) -> dict[str, Any]:
@@ -85,11 +95,12 @@ def _run(schedule: Schedule, by: str) -> dict[str, Any]:
 
 def _delete(schedule: Schedule, by: str) -> dict[str, Any]:
     try:
-        if operations.unschedule(schedule.name):
-            return {}
+        existed = operations.unschedule(schedule.name)
     except InvalidSchedule:
         raise RefusedError(gettext("This schedule is declared in code. Change it there, or pause it.")) from None
-    raise ScheduleDoesNotExist(schedule.name)
+    if not existed:
+        raise ScheduleDoesNotExist(schedule.name)
+    return {}
 
 
 PAUSE: Final = ScheduleAction(
@@ -100,7 +111,7 @@ PAUSE: Final = ScheduleAction(
     warning=_("No jobs are enqueued until the schedule is resumed. Jobs that are already enqueued still run."),
     done=_("Paused schedule %(name)s."),
     logged=_("Paused."),
-    perform=partial(_switch, paused=True),
+    perform=_pause,
     applies_to=lambda schedule: schedule.paused_at is None,
 )
 RESUME: Final = ScheduleAction(
@@ -111,7 +122,7 @@ RESUME: Final = ScheduleAction(
     warning=_("The schedule continues at its next scheduled time. Runs missed during the pause are skipped."),
     done=_("Resumed schedule %(name)s."),
     logged=_("Resumed."),
-    perform=partial(_switch, paused=False),
+    perform=_resume,
     applies_to=lambda schedule: schedule.paused_at is not None,
 )
 RUN: Final = ScheduleAction(
@@ -132,6 +143,7 @@ DELETE: Final = ScheduleAction(
     warning=_("This cannot be undone. Jobs that are already enqueued still run."),
     done=_("Deleted schedule %(name)s."),
     perform=_delete,
+    # A schedule that was declared in code can be deleted only after it has been removed from the code.
     applies_to=lambda schedule: schedule.declared_by is None or schedule.removed_at is not None,
     destroys=True,
 )

@@ -1,4 +1,9 @@
-"""Send a message to a workflow."""
+"""
+Send a message to a workflow that waits in `receive()`.
+
+The command line gives the message's key. A job's page in the admin gives the job and the number of its waiting step
+instead, because the key may be secret and must not appear in a page or a URL.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +32,11 @@ if TYPE_CHECKING:
 
 
 class Recipient(NamedTuple):
-    """A message key. If a job's step named it, `shown` is the key as that job's page shows it."""
+    """Where a message goes."""
 
     key: str
-    shown: str = MASK
-    job: Message | None = None
+    shown_key: str = MASK  # as the job's page shows it
+    job: Message | None = None  # None if the operator gave a key instead of a job
     tenant: str | None = None
 
 
@@ -42,7 +47,7 @@ class MessageForm(forms.Form):
 
 
 class Send(Action):
-    """Send a message to a `key`, or to the key that a `job` waits for in a `step`, which keeps a secret key out of pages."""
+    """Send a message to the query's `key`, or to the key that its `job` waits for in its `step`."""
 
     name = "send"
     label = _("Send message")
@@ -50,64 +55,93 @@ class Send(Action):
     gone = _("Nothing was sent: the job is not waiting for this message any more.")
 
     def find(self, query: Data) -> Recipient | None:
-        """Return the recipient. Spaces around a key are ignored if a workflow waits for the key without them."""
-        if "key" not in query:
-            return _awaited(query["job"], query["step"])
-        try:
-            require_key(key := query["key"])
-        except ValueError as error:
-            raise RefusedError(str(error), invalid=True) from None
-        tenant = middleware.current_tenant()
-        awaited = (spelling for spelling in dict.fromkeys([key, key.strip()]) if waking.first_waiting(spelling, tenant))
-        return Recipient(next(awaited, key), tenant=tenant)
+        """Return the recipient, or None if the job does not wait for a message in that step."""
+        if "key" in query:
+            return _recipient_of_key(query["key"])
+        return _recipient_of_step(query["job"], query["step"])
 
-    def form(self, found: Recipient, data: Data | None) -> MessageForm:
+    def form(self, recipient: Recipient, data: Data | None) -> MessageForm:
         """Return the form for the value."""
         return MessageForm(data)
 
-    def ask(self, found: Recipient) -> Confirmation:
+    def ask(self, recipient: Recipient) -> Confirmation:
         """Return the confirmation. Its message id makes a form that is submitted twice send one message."""
-        first = waking.first_waiting(found.key, found.tenant)
-        ahead = gettext("Job %(id)s waits for the same key and is older, so it will get this message.") % {"id": first}
+        first_in_line = waking.first_waiting(recipient.key, recipient.tenant)
+        aside = ""
+        if recipient.job and first_in_line not in {None, recipient.job.pk}:
+            text = gettext("Job %(id)s waits for the same key and is older, so it will get this message.")
+            aside = text % {"id": first_in_line}
         return Confirmation(
             title=_("Send a message?"),
-            key=formatting.printable(found.shown),
+            key=formatting.printable(recipient.shown_key),
             warning=_("One workflow that waits for this key continues with this value. This cannot be undone."),
-            aside=ahead if found.job and first not in {None, found.job.pk} else "",
+            aside=aside,
             button=self.label,
             hidden=[("id", uuid4())],
         )
 
-    def carry_out(self, found: Recipient, data: Data, log: Operator) -> Result:
+    def carry_out(self, recipient: Recipient, data: Data, log: Operator) -> Result:
         """Send the message. Neither the result nor the log entry has the key or the value."""
         with transaction.atomic(using=database()):
-            waiting = waking.first_waiting(found.key, found.tenant)
+            waiting_id = waking.first_waiting(recipient.key, recipient.tenant)
             try:
-                sent = sending.send_in(found.tenant, found.key, data["value"], id=data.get("id"))
+                was_sent = sending.send_in(recipient.tenant, recipient.key, data["value"], id=data.get("id"))
             except (InvalidPayload, ValueError) as error:
                 raise RefusedError(str(error), invalid=True) from None
-            if not sent:
+            if not was_sent:
                 raise RefusedError(gettext("Nothing was sent: a message with this key and ID was sent before."))
-            if found.job:
-                log(found.job, gettext("Sent a message."))
-        if waiting:
-            text = gettext("The message was sent. Job %(id)s was waiting for it.") % {"id": waiting}
+            if recipient.job:
+                log(recipient.job, gettext("Sent a message."))
+
+        if waiting_id:
+            text = gettext("The message was sent. Job %(id)s was waiting for it.") % {"id": waiting_id}
         else:
             text = gettext(
                 "The message was only stored: no workflow is waiting for this key. It is deleted unless one receives "
                 "it within %(time)s."
             ) % {"time": formatting.period(get_settings().WORKFLOW_MESSAGE_RETENTION)}
-        return Result(text, document={"waiting_job": waiting})
+        return Result(text, document={"waiting_job": waiting_id})
 
 
-def _awaited(id: int | None, number: int | None) -> Recipient | None:
-    if id is None or number is None or (job := job_stats.job(id)) is None:
+def _recipient_of_key(key: str) -> Recipient:
+    """Return the recipient for a typed key. Spaces around it are dropped if only the key without them is waited for."""
+    try:
+        require_key(key)
+    except ValueError as error:
+        raise RefusedError(str(error), invalid=True) from None
+
+    tenant = middleware.current_tenant()
+    spellings = [key] if key == key.strip() else [key, key.strip()]
+    for spelling in spellings:
+        if waking.first_waiting(spelling, tenant):
+            return Recipient(spelling, tenant=tenant)
+    return Recipient(key, tenant=tenant)
+
+
+def _recipient_of_step(job_id: int | None, step_number: int | None) -> Recipient | None:
+    """Return the recipient for a job's step, or None unless that step is a `receive()` that is still waiting."""
+    if job_id is None or step_number is None:
         return None
-    stored = {step.position: step.key for step in stats.page(id, start=number, limit=1, max_bytes=0) if step.listed}
+    job = job_stats.job(job_id)
+    if job is None:
+        return None
+
+    # The steps of a JobView have masked keys, so the real key is read separately.
+    key = _unmasked_key(job_id, step_number)
     for step in JobView(job).steps.awaited:
-        if (step.number, step.kind, step.state) == (number, "receive", "waiting") and (key := stored.get(number)):
-            tenant = mailbox.waiting_tenant(id, key) or tenant_keys.tenant_of(job.payload or "")
-            return Recipient(key, step.key, apps.get_model("pgbus", "Message")(id=id, task=job.task), tenant)
+        waits_for_message = step.kind == "receive" and step.state == "waiting"
+        if step.number == step_number and waits_for_message and key:
+            # The step records the tenant in which it waits, if any. Otherwise the job's own tenant applies.
+            tenant = mailbox.waiting_tenant(job_id, key) or tenant_keys.tenant_of(job.payload or "")
+            message = apps.get_model("pgbus", "Message")(id=job_id, task=job.task)
+            return Recipient(key, shown_key=step.key, job=message, tenant=tenant)
+    return None
+
+
+def _unmasked_key(job_id: int, step_number: int) -> str | None:
+    for step in stats.page(job_id, start=step_number, limit=1, max_bytes=0):
+        if step.listed and step.position == step_number:
+            return step.key
     return None
 
 

@@ -84,5 +84,5 @@ def test_run_now_warns_of_the_last_attempt(
 def test_run_now_warns_if_it_has_not_checked_every_job(monkeypatch: pytest.MonkeyPatch) -> None:
     unimportable = DelayedFactory(task="shop.removed").pk
     assert ["dead letter" in note for note in job_actions.RUN_NOW.notes([unimportable])] == [True]
-    monkeypatch.setattr(job_actions, "MAX_EXAMINED_ATTEMPTS", 1)
+    monkeypatch.setattr(job_actions.run_now, "MAX_EXAMINED_ATTEMPTS", 1)
     assert ["dead letter" in note for note in job_actions.RUN_NOW.notes([delayed(0), delayed(2)])] == [True]

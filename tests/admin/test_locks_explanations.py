@@ -133,7 +133,7 @@ def test_discard_summarizes_only_the_jobs_that_it_would_drop(admin_client):
 
 def test_a_summary_says_what_it_leaves_out(admin_client, monkeypatch):
     monkeypatch.setattr(parked_summary, "MAX_TASKS", 1)
-    for module in (key_actions, blocked_executions):
+    for module in (key_actions.discard_parked, blocked_executions):
         monkeypatch.setattr(module, "MAX_COUNT", 3)
     for name in "abcd":
         BlockedExecutionFactory(key="a", task=f"shop.{name}")

@@ -63,7 +63,7 @@ def mail(event):
 
 @pytest.fixture
 def small_batches(monkeypatch):
-    monkeypatch.setattr(actions, "JOBS_PER_READ", 2)
+    monkeypatch.setattr(actions.base, "JOBS_PER_READ", 2)
     monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", 2)
     monkeypatch.setattr(selection, "JOBS_PER_TRANSACTION", 2)
 
@@ -146,7 +146,7 @@ def test_a_request_that_is_sent_again_while_it_runs_enqueues_each_job_once(admin
     monkeypatch.setitem(connection.settings_dict, "ATOMIC_REQUESTS", atomic_requests)
     finished(plain.enqueue(1), plain.enqueue(2))
     page = admin_client.post(LIST, {"action": "rerun", "select_across": "1"})
-    has_begun, may_go_on, enqueue_again = threading.Event(), threading.Event(), rerun._enqueue_again
+    has_begun, may_go_on, enqueue_again = threading.Event(), threading.Event(), rerun.one_job.enqueue_again
 
     def hold_the_first_call(job):
         if not has_begun.is_set():
@@ -157,7 +157,7 @@ def test_a_request_that_is_sent_again_while_it_runs_enqueues_each_job_once(admin
     def is_waiting():
         return execute("SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted")
 
-    monkeypatch.setattr(rerun, "_enqueue_again", hold_the_first_call)
+    monkeypatch.setattr(rerun.one_job, "enqueue_again", hold_the_first_call)
     with sessions(2) as (first, reloaded):
         requests = [first.begin(submit, admin_client, page)]
         assert has_begun.wait(20)
@@ -190,7 +190,9 @@ def test_the_output_names_the_given_job_that_is_left_out():
 
 def test_sigterm_says_how_far_the_command_got(monkeypatch, capsys):
     finished(plain.enqueue())
-    monkeypatch.setattr(rerun, "_enqueue_again", lambda job: signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None))
+    monkeypatch.setattr(
+        rerun.one_job, "enqueue_again", lambda job: signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
+    )
     previous = signal.signal(signal.SIGTERM, signal.SIG_DFL)
     try:
         with pytest.raises(SystemExit):
@@ -249,14 +251,14 @@ def test_several_jobs_need_a_confirmation(monkeypatch):
 
 def test_an_interrupted_command_says_how_many_it_has_enqueued(monkeypatch, capsys):
     finished(*(plain.enqueue() for _ in range(5)))
-    enqueue_again = rerun._enqueue_again
+    enqueue_again = rerun.one_job.enqueue_again
 
     def interrupted(job):
         if Message.objects.count() == 3:
             raise KeyboardInterrupt
         return enqueue_again(job)
 
-    monkeypatch.setattr(rerun, "_enqueue_again", interrupted)
+    monkeypatch.setattr(rerun.one_job, "enqueue_again", interrupted)
     with pytest.raises(KeyboardInterrupt):
         call_command("pgbus", "rerun", "--since", "1h", "--yes")
     assert "at least 3 jobs" in capsys.readouterr().err

@@ -70,7 +70,7 @@ def report(batch):
 
 @pytest.fixture(params=[2, 500], ids=["small batches", "one batch"])
 def batch_size(request, monkeypatch):
-    monkeypatch.setattr(actions, "JOBS_PER_READ", request.param)
+    monkeypatch.setattr(actions.base, "JOBS_PER_READ", request.param)
     monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", request.param)
     monkeypatch.setattr(selection, "JOBS_PER_TRANSACTION", request.param)
 

@@ -1,0 +1,264 @@
+"""
+What all actions on a selection of jobs share.
+
+A `JobAction` checks each job against the `Terms` that the operator confirmed, because jobs change while the operator
+reads the question. It changes those that still qualify, and counts what happened to each in a `Tally`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import partial
+from typing import Any, Final
+
+from django.db import transaction
+from django.utils.translation import gettext, ngettext, ngettext_lazy
+
+from django_pgbus.conf import database
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.limits.concurrency_stats import parked_among
+from django_pgbus.postgres import retrying
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import formatting
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.formatting import aware
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.scan import Scan
+from django_pgbus.reporting.search import MAX_COUNTED
+from django_pgbus.tasks.lookup import task_at
+
+JOBS_PER_READ: Final = 500
+LEFT_OUT: Final = ngettext_lazy(
+    "%(number)s job is left out: %(reason)s.",
+    "%(number)s jobs are left out, each for this reason: %(reason)s.",
+    "count",
+)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Effect:
+    """One thing that an action can do to a job. An effect with only a message is a remark about jobs that have another."""
+
+    field: str  # The field that counts these jobs in the command's JSON.
+    log: Text  # The text of each job's admin log entry.
+    message: Any  # A lazy plural for `counted()`, such as "3 jobs were cancelled."
+    level: str = "success"  # of that message in the admin
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HarmlessReason:
+    """A reason for leaving a job out that is no failure, because no work is missing."""
+
+    text: Text
+
+    def __str__(self) -> str:
+        return str(self.text)
+
+
+# A pair such as `(CANCELLED, {4, 7})` or `("it has already ended", {9})`: what happened to the jobs with these ids, or
+# why they were left unchanged.
+Outcome = tuple[Effect | HarmlessReason | Text, Collection[int]]
+# Writes an admin log entry with this text for each of these jobs.
+Record = Callable[[Sequence[ListedJob], str], None]
+
+
+@dataclass(slots=True)
+class Tally:
+    """The result of an action: the number of jobs for each effect, and for each unchanged job the reason."""
+
+    effects: defaultdict[Effect, int] = field(default_factory=lambda: defaultdict(int))
+    unchanged: dict[int, str] = field(default_factory=dict)
+    harmless: int = 0  # How many of the unchanged jobs have a `HarmlessReason`.
+
+    def add(self, outcomes: Iterable[Outcome]) -> None:
+        """Count the outcomes of one transaction."""
+        for effect_or_reason, ids in outcomes:
+            if isinstance(effect_or_reason, Effect):
+                if ids:  # An effect without jobs would be reported as "0 jobs were ...".
+                    self.effects[effect_or_reason] += len(ids)
+            else:
+                self.unchanged |= dict.fromkeys(sorted(ids), str(effect_or_reason))
+                if isinstance(effect_or_reason, HarmlessReason):
+                    self.harmless += len(ids)
+
+    def count(self, *fields: str) -> int:
+        """Return the number of jobs with an effect that one of these JSON fields counts."""
+        return sum(number for effect, number in self.effects.items() if effect.field in fields)
+
+    def reasons(self) -> Counter[str]:
+        """Return the number of unchanged jobs for each reason."""
+        return Counter(self.unchanged.values())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Terms:
+    """
+    What the operator confirmed.
+
+    states: a job in another state is left unchanged.
+    seen: when the confirmation was shown. Jobs that died and runs that began later are left unchanged.
+    last_id: the highest id of a job just before `seen`, or 0. It shortens the search for the reruns since then.
+    bulk: False if the operator chose each job on purpose.
+    places: the tables that the operator may view. The result says nothing about jobs in the others.
+    """
+
+    states: Collection[str]
+    seen: datetime
+    last_id: int = 0
+    bulk: bool = True
+    places: Sequence[str] = stats.PLACES
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class JobAction:
+    """
+    An action on jobs.
+
+    name: of the admin's routes and form field.
+    permissions: the states that it can change, and the permission that the admin requires for each.
+    fields: the JSON fields of its effects.
+    question, button: lazy plurals for `counted()`.
+    apply: takes ids, the state of one of those jobs and the terms, changes the jobs, and yields the outcomes. Either all
+        of the jobs are dead letters or none is.
+    objection: returns why the action does not apply to a job or a model's row, or "" if it does.
+    notes: returns what else the confirmation must say about these jobs. `partial` means that there are more.
+    destroys: whether work is lost or interrupted, which calls for more warnings and checks.
+    oldest_first: whether the jobs must be changed in the order of their ids, so that ordered keys keep their order.
+    leave_out: for an action that is meant to pass over some of a selection. Given a batch of ids and those that earlier
+        batches have kept, both in ascending order, it returns the jobs to pass over and why.
+    one_by_one: whether each job needs a transaction of its own.
+    """
+
+    name: str
+    label: Text
+    permissions: Mapping[str, str]
+    fields: tuple[str, ...]
+    question: Any
+    button: Any
+    warning: Text
+    apply: Callable[[list[int], str, Terms], Iterable[Outcome]]
+    objection: Callable[[Any], Text] = lambda job: ""
+    notes: Callable[..., list[str]] = lambda ids, partial=False: []
+    destroys: bool = False
+    oldest_first: bool = False
+    leave_out: Callable[[Sequence[int], Sequence[int], Terms], Iterable[Outcome]] | None = None
+    one_by_one: bool = False
+
+    def applicable(self, ids: Iterable[int], terms: Terms, tally: Tally) -> list[int]:
+        """Return the ids that `select()` keeps, in ascending order. This reads any number of jobs, a batch at a time."""
+        ascending = sorted(ids)
+        kept: list[int] = []
+        for start in range(0, len(ascending), JOBS_PER_READ):
+            batch = ascending[start : start + JOBS_PER_READ]
+            kept += sorted(job.id for job in self.select(batch, terms, tally, kept))
+        return kept
+
+    def select(self, ids: Collection[int], terms: Terms, tally: Tally, kept: Sequence[int] = ()) -> list[ListedJob]:
+        """
+        Return those of the jobs to which the action applies now, and record the others as unchanged.
+
+        `kept` has the ids that earlier batches of the same selection have kept, for `leave_out`.
+        """
+        job_by_id = {job.id: job for job in stats.jobs(list(ids), terms.places)}
+        for id in sorted(ids):
+            if reason := self._reason_to_skip(job_by_id.get(id), terms):
+                tally.unchanged[id] = str(reason)
+        if self.leave_out:
+            candidate_ids = sorted(id for id in job_by_id if id not in tally.unchanged)
+            tally.add(self.leave_out(candidate_ids, kept, terms))
+        return [job for job in job_by_id.values() if job.id not in tally.unchanged]
+
+    def _reason_to_skip(self, job: ListedJob | None, terms: Terms) -> Text:
+        """Return why the job is no longer what the operator confirmed, or else the action's objection, or ""."""
+        if job is None:
+            return gettext("it was not found")
+        if job.state not in terms.states:
+            return gettext("its state is %(state)s") % {"state": job.state}
+        if job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
+            return gettext("it failed again after the confirmation was shown")
+        if self.destroys and terms.bulk and _has_later_call(job, terms.seen):  # The new call would be lost unseen.
+            return gettext("it was enqueued again after the confirmation was shown")
+        return self.objection(job)
+
+    def parked_notes(self, ids: Sequence[int], terms: Terms, uncounted: JobFilter | None = None) -> list[str]:
+        """Return a sentence on how many parked jobs would be lost. Pass the filter if it matches more than `ids`."""
+        if not (self.destroys and "parked" in terms.states):
+            return []
+        parked = _count_parked(ids, uncounted)
+        if not parked:
+            return []
+        if not parked.number:  # Counting stopped before it found any.
+            return [gettext("The jobs that were not counted may include parked jobs.")]
+        text = ngettext("This includes %(number)s parked job.", "This includes %(number)s parked jobs.", parked.number)
+        return [text % {"number": formatting.count(parked)}]
+
+    def carry_out(self, ids: Collection[int], terms: Terms, tally: Tally, record: Record | None = None) -> None:
+        """Change a batch of jobs. `record` is called inside each transaction, so that a log always matches the changes."""
+        for jobs in self._transactions(self.select(ids, terms, tally)):
+            outcomes = retrying(partial(self._change_and_record, jobs, terms, record))
+            tally.add(outcomes)
+
+    def _change_and_record(self, jobs: list[ListedJob], terms: Terms, record: Record | None) -> list[Outcome]:
+        with transaction.atomic(using=database()):
+            ids = sorted(job.id for job in jobs)
+            outcomes = list(self.apply(ids, jobs[0].state, terms))
+            if record:
+                _record_effects(jobs, outcomes, record)
+            return outcomes
+
+    def _transactions(self, jobs: Sequence[ListedJob]) -> list[list[ListedJob]]:
+        """Return the jobs in groups that can each be changed in one transaction."""
+        if self.one_by_one:
+            return [[job] for job in sorted(jobs, key=lambda job: job.id)]
+        # One transaction for dead letters and other jobs would break the lock order.
+        dead_letters = [job for job in jobs if job.state == "dead"]
+        other_jobs = [job for job in jobs if job.state != "dead"]
+        return [group for group in (dead_letters, other_jobs) if group]
+
+
+def _record_effects(jobs: Sequence[ListedJob], outcomes: Iterable[Outcome], record: Record) -> None:
+    """Log each effect against the jobs that it has changed. Remarks and unchanged jobs are not logged."""
+    for effect, changed_ids in outcomes:
+        if not (changed_ids and isinstance(effect, Effect) and effect.log):
+            continue
+        if len(jobs) == 1:  # Cancelling a job that has restarted changes its successor, which has another id.
+            record(jobs, str(effect.log))
+        else:
+            record([job for job in jobs if job.id in changed_ids], str(effect.log))
+
+
+def _has_later_call(job: ListedJob, seen: datetime) -> bool:
+    """Return whether a debounced call was merged into a job after `seen`, even if the job has become due since."""
+    if aware(job.enqueued_at) <= aware(seen):
+        return False
+    # The successor of a workflow that has restarted is newer too, but it stands for the job that was confirmed.
+    return job.reason == "debounced" or getattr(task_at(job.task), "debounce", None) is not None
+
+
+def _count_parked(ids: Sequence[int], uncounted: JobFilter | None) -> Count:
+    """Count the parked jobs of a selection. `uncounted` is its filter if `ids` has only its first jobs."""
+    if uncounted is None:
+        return parked_among(ids)
+    if len(uncounted.states) <= 1:  # The filter selects only parked jobs.
+        return Count(len(ids), more=True)
+    # The parked jobs may all be older than those in `ids`, so they need a scan of their own.
+    parked_ids, has_more = first_matches(replace(uncounted, states=("parked",)))
+    return Count(len(parked_ids), has_more)
+
+
+def first_matches(filter: JobFilter, seconds: float = 0.3) -> tuple[list[int], bool]:
+    """Return the ids of the matching jobs that a scan finds in about `seconds`, and whether there may be more."""
+    scan = Scan(filter)
+    return scan.run(MAX_COUNTED, seconds), not scan.complete
+
+
+def left_out(reasons: Mapping[str, int]) -> list[str]:
+    """Return a sentence for each reason, with the number of jobs that are left out for it."""
+    return [
+        LEFT_OUT % {"count": number, "number": formatting.number(number), "reason": formatting.printable(reason)}
+        for reason, number in reasons.items()
+    ]

@@ -1,0 +1,142 @@
+"""
+Decide which jobs of a selection are not run again, so that no work is enqueued twice.
+
+The work of a task's job is its *call*, which a job shares with its reruns and which is known by the first job's id. The
+work of a handler's job is the *pair* of its event and its handler.
+
+A selection is read in batches, and `kept` has the ascending ids that earlier batches will run again. Work is *covered*
+if a kept job does it, or if it has been run again since the confirmation was shown (`terms.seen`). In the admin, an
+earlier request may have done so, or the same request before its page was reloaded.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from itertools import chain
+from typing import Any, Final
+
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.actions.jobs import HarmlessReason, Outcome, Terms
+from django_pgbus.actions.rerun.ancestors import calls_of, descendant_ids, finished_ancestors
+from django_pgbus.actions.rerun.one_job import why_not_repeatable
+from django_pgbus.events import reruns
+from django_pgbus.jobs import operations, stats
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.reporting import duplicates
+from django_pgbus.reporting.formatting import aware
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.tasks import reruns as task_reruns
+
+NEVER_RAN: Final = HarmlessReason(_("it never ran"))
+SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))
+SAME_CALL: Final = HarmlessReason(_("another rerun makes the same call"))
+CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow creates it again"))
+
+
+def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
+    """Yield each reason for not running jobs again, with the ids of those jobs in this batch of a selection."""
+    successor_by_id = operations.successors(ids)
+    event_jobs: list[JobDetails] = []
+    task_jobs: list[JobDetails] = []
+    refused_jobs: list[JobDetails] = []
+    refusal_by_id: dict[int, str] = {}
+    for job in stats.finished_jobs(ids):
+        if terms.bulk and not _has_run(job):  # A job that was chosen on purpose may run for the first time.
+            yield NEVER_RAN, [job.id]
+        elif job.ended_at and aware(job.ended_at) > aware(terms.seen):
+            yield gettext("it finished after the confirmation was shown"), [job.id]
+        elif job.id in successor_by_id:
+            yield gettext("a later job has continued its work"), [job.id]
+        elif objection := why_not_repeatable(job):
+            refused_jobs.append(job)
+            refusal_by_id[job.id] = as_reason(objection)
+        elif job.event_id is not None:
+            event_jobs.append(job)
+        else:
+            task_jobs.append(job)
+
+    # A workflow also creates a child whose stored call cannot be repeated, for example because its parameters have changed.
+    child_ids = _created_again([*task_jobs, *refused_jobs], task_jobs, kept, terms)
+    yield CREATED_AGAIN, child_ids
+    for id, refusal in refusal_by_id.items():
+        if id not in child_ids:
+            yield refusal, [id]
+
+    if event_jobs:
+        covered_pairs = _covered_pairs(event_jobs, kept, terms)
+        yield SAME_PAIR, _duplicate_ids(event_jobs, reruns.pair_of, covered_pairs)
+    task_jobs = [job for job in task_jobs if job.id not in child_ids]
+    if task_jobs:
+        covered_calls = _covered_calls(task_jobs, kept, terms)
+        yield SAME_CALL, _duplicate_ids(task_jobs, task_reruns.call_of, covered_calls)
+
+
+def _has_run(job: JobDetails) -> bool:
+    """Return whether a finished job's task or handler was ever called."""
+    if job.state == "succeeded" or job.errors:
+        return True
+    # A worker claims some jobs only to find that they are duplicates or have expired.
+    if job.state == "skipped" or job.reason == EXPIRED or duplicates.was_dropped(job.reason):
+        return False
+    return job.attempts > 0
+
+
+def _created_again(
+    jobs: Sequence[JobDetails], repeatable: Sequence[JobDetails], kept: Sequence[int], terms: Terms
+) -> set[int]:
+    """
+    Return the ids of those `jobs` that the rerun of a workflow above them creates again.
+
+    A workflow runs again if it is `repeatable` in this batch, if an earlier batch has `kept` it, or if its call is covered.
+    """
+    ancestors_by_job = finished_ancestors(jobs)
+    if not ancestors_by_job:
+        return set()
+
+    ancestor_by_id = {ancestor.id: ancestor for ancestor in chain.from_iterable(ancestors_by_job.values())}
+    ancestors = list(ancestor_by_id.values())
+    kept_ancestors = [ancestor for ancestor in ancestors if _contains(kept, ancestor.id)]
+    repeated_calls = calls_of([*repeatable, *kept_ancestors]) | _covered_calls(ancestors, kept, terms)
+    return descendant_ids(ancestors_by_job, repeated_calls)
+
+
+def _duplicate_ids(jobs: Sequence[JobDetails], work_of: Callable[[JobDetails], Any], covered: set[Any]) -> list[int]:
+    """Return the ids of the jobs whose work, a call or a pair, is `covered` or is that of an earlier one of `jobs`."""
+    ids = []
+    for job in jobs:
+        work = work_of(job)
+        if work in covered:
+            ids.append(job.id)
+        covered.add(work)
+    return ids
+
+
+def _covered_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[reruns.Pair]:
+    """Return the pairs of these jobs' events that were rerun since the confirmation, or that a kept job delivers."""
+    events = {job.event_id for job in jobs if job.event_id}
+    covered = reruns.pairs_rerun_since(events, aware(terms.seen))
+    if kept:
+        covered |= reruns.finished_pairs(events, partial(_contains, kept))
+    return covered
+
+
+def _covered_calls(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[int]:
+    """Return those calls of the jobs that were rerun since the confirmation, or that a kept job makes too."""
+    rerun_calls = task_reruns.calls_rerun_since(jobs, aware(terms.seen), terms.last_id)
+    return rerun_calls | task_reruns.calls_made_by(kept, jobs)
+
+
+def _contains(ascending: Sequence[int], id: int) -> bool:
+    """Return `id in ascending` by binary search, because a selection can be very long."""
+    index = bisect_left(ascending, id)
+    return index < len(ascending) and ascending[index] == id
+
+
+def as_reason(sentence: Text) -> str:
+    """Return a refusal without its full stop, because a reason is quoted at the end of another sentence."""
+    return str(sentence).removesuffix(".")

@@ -1,0 +1,210 @@
+"""
+Run one finished job again, as a new job with the same arguments. The job of an event handler gets the same event.
+
+The stored payload and keys are copied instead of being computed again. They may depend on the first caller's tenant or
+other context, which the operator does not have. A feature whose library has its own ids defines `can_repeat(payload)` and
+`store(job)` in its `rerunning` module. For the job of an event handler, see `events/reruns.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from django.apps import apps
+from django.db import transaction
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus import features
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.conf import database
+from django_pgbus.events import reruns
+from django_pgbus.events.handlers import Handler
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats import document
+from django_pgbus.formats.payload import decode
+from django_pgbus.jobs import operations, stats
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.reporting import external
+from django_pgbus.reporting.formatting import aware
+from django_pgbus.reporting.job import JobView
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reprs import escaped
+from django_pgbus.tasks import create, redriving
+from django_pgbus.tasks import reruns as task_reruns
+from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks.lookup import task_at
+
+_COMPLETED_BEFORE: Final = _("The handler has completed this event before, so its effects will happen again.")
+_NOT_COMPLETED: Final = _(
+    "This job did not complete the event. An idempotent handler skips the new job if another job handles the event first."
+)
+
+
+class Rerun(Action):
+    """Enqueue a copy of the finished job whose id is the query's `job`."""
+
+    name = "rerun"
+    label = _("Run again")
+    permissions = ("pgbus.view_archived", "pgbus.rerun_job")
+    gone = _("There is no finished job with this ID. To run a dead letter again, retry it.")
+
+    def find(self, query: Data) -> JobDetails | None:
+        """Return the finished job, or refuse one that cannot run on its own."""
+        job = stats.job(query["job"]) if query["job"] else None
+        if job is None or job.place != stats.DONE:
+            return None
+        if objection := why_not_repeatable(job):
+            raise RefusedError(objection)
+        if successor_id := operations.successors([job.id]).get(job.id):  # The job has called `restart()`.
+            text = gettext("This job cannot run again, because job %(id)s has continued its work.")
+            raise RefusedError(text % {"id": successor_id})
+        return job
+
+    def is_offered(self, job: Any) -> bool:
+        """Return whether a finished job's page gets the button. Following its restarts could take too long."""
+        if why_not_repeatable(job):
+            return False
+        has_restarted = (job.result or "").startswith('{"restarted_as":')  # as `restart()` stores it
+        return not has_restarted
+
+    def ask(self, job: JobDetails) -> Confirmation:
+        """Return the confirmation."""
+        title = gettext("Run job %(id)s again?") % {"id": job.id}
+        if job.event_id is not None:
+            return self._ask_for_handler(job, title)
+        return Confirmation(
+            title=title,
+            stands=f"{escaped(job.task)}({JobView(job).preview})",
+            warning=_(
+                "This enqueues a new job with the same arguments, so its effects will happen again. A workflow repeats "
+                "all its steps. The new job belongs to no batch or parent job."
+            ),
+            button=self.label,
+        )
+
+    def _ask_for_handler(self, job: JobDetails, title: str) -> Confirmation:
+        """Return the confirmation for the job of an event handler."""
+        handler = _handler(job)
+        params = {"handler": handler.stored_name, "event": job.event_id, "topic": escaped(job.topic or "")}
+        is_repeat = reruns.was_completed(job, handler)
+        return Confirmation(
+            title=title,
+            stands=gettext("Only the handler %(handler)s gets the event %(event)s on %(topic)s again.") % params,
+            warning=_COMPLETED_BEFORE if is_repeat else _NOT_COMPLETED,
+            button=self.label,
+            # If a duplicate completes the event meanwhile, the operator has not agreed to repeat it.
+            hidden=[] if is_repeat else [("not_completed", "yes")],
+        )
+
+    def carry_out(self, job: JobDetails, data: Data, log: Operator) -> Result:
+        """Enqueue the new job, unless its uniqueness key or concurrency limit refuses it."""
+        with masking_errors(f"run job {job.id} again"), transaction.atomic(using=database()):
+            copy = enqueue_again(job, may_repeat=not data.get("not_completed"))
+            params = {"id": copy.id, "original": job.id, "task": copy.task, "queue": copy.queue}
+            text = gettext("Job %(original)s was enqueued again as job %(id)s.") % params
+            log(apps.get_model("pgbus", "Archived")(id=job.id, task=job.task), text)
+        create.announce(copy.to_announce)
+        return Result(text, notes=[_COMPLETED_BEFORE] if copy.repeats_event else [], document=params)
+
+
+class Copy(NamedTuple):
+    """
+    The job that a rerun has enqueued.
+
+    repeats_event: whether its handler has completed the event before.
+    to_announce: what the caller passes to `create.announce()` after its transaction.
+    """
+
+    id: int
+    task: str
+    queue: str
+    repeats_event: bool = False
+    to_announce: Sequence[tuple[NewJob, Enqueued]] = ()
+
+
+def enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> Copy:
+    """
+    Enqueue a copy of a finished job in the caller's transaction, or raise the error that refuses it.
+
+    Without `may_repeat`, an idempotent handler skips the copy if it has completed the event in another job.
+    """
+    # The copy's payload records which job it repeats, when it was enqueued, and which job made the call first.
+    rerun = document.StoredRerun(original.id, aware(original.now).timestamp(), task_reruns.call_of(original))
+    job = replace(original, payload=document.as_rerun(original.payload, rerun))
+    if job.event_id is None:
+        return _call_again(job)
+    return _handle_again(job, may_repeat=may_repeat)
+
+
+def _call_again(original: JobDetails) -> Copy:
+    """Enqueue a finished job's task with its arguments."""
+    job = redriving.copy_of(original)
+    library = _library(original)
+    outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
+    if not isinstance(outcome, Enqueued):  # Its uniqueness key or concurrency limit has refused it.
+        raise outcome.error(job.task)
+    if library:  # Only a job from `create.create()` is left for the caller to announce.
+        return Copy(outcome.id, job.task, job.queue)
+    return Copy(outcome.id, job.task, job.queue, to_announce=[(job, outcome)])
+
+
+def _handle_again(original: JobDetails, *, may_repeat: bool) -> Copy:
+    """Enqueue a finished job's event for its handler."""
+    handler = _handler(original)
+    is_repeat = may_repeat and reruns.was_completed(original, handler)
+    outcome = reruns.enqueue(original, handler, is_repeat=is_repeat)
+    if outcome is None:
+        raise RefusedError(_("The handler is handling this event in another job. Try again when that job has ended."))
+    return Copy(outcome.id, handler.stored_name, handler.queue, repeats_event=is_repeat)
+
+
+def _handler(job: JobDetails) -> Handler:
+    """Return the handler of a job that `find()` has accepted."""
+    handler = reruns.handler_of(job)
+    assert handler is not None
+    return handler
+
+
+def _library(job: JobDetails) -> Any:
+    """Return the `rerunning` module of a library, such as Celery, that sent the job and can repeat it, or None."""
+    for module in features.modules("rerunning"):
+        if module.can_repeat(job.payload):
+            return module
+    return None
+
+
+def why_not_repeatable(job: JobDetails) -> Text:
+    """Return why the job's kind, task or arguments keep it from running again, or "" if they do not."""
+    is_external = external.describe(job.payload) is not None  # Another library, such as Celery, has sent it.
+    if job.event_id is not None:
+        if reruns.handler_of(job):
+            return ""
+        return _("This job cannot run again, because its handler cannot be imported here.")
+    if job.topic is not None:
+        return _("The job of a stream entry cannot run again. Append the entry again instead.")
+
+    is_internal_task = job.task.startswith("django_pgbus.")
+    if document.has_chain(job.payload) or is_internal_task or (is_external and not _library(job)):
+        return _(
+            "This job cannot run again on its own, because it is or may be part of a chain, a canvas or another "
+            "operation. Enqueue that work again from your code."
+        )
+
+    task = task_at(job.task)
+    if task is None:
+        return _("This job cannot run again, because its task cannot be imported here.")
+    if is_external:  # Its arguments are in that library's format.
+        return ""
+    try:
+        check_arguments(task, *decode(job.payload))
+    except InvalidPayload:
+        return _("This job cannot run again, because its task no longer accepts its arguments.")
+    return ""
+
+
+RERUN: Final = Rerun()
