@@ -25,7 +25,7 @@ from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import keys, search
+from django_pgbus.reporting import key_masking, keys, search
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import secret_keys
@@ -99,7 +99,7 @@ def ordered_ids(
 
 def load_jobs(ids: Sequence[int], places: Sequence[str] = stats.PLACES) -> list[ListedJob]:
     """Return those of the jobs that are in the tables `places`, with the secrets in their keys masked."""
-    return keys.masked_jobs(stats.jobs(ids, places)) if ids else []
+    return key_masking.masked_jobs(stats.jobs(ids, places)) if ids else []
 
 
 def count_matches(filter: JobFilter, seconds: float, *, at_least: int) -> Count:
@@ -119,7 +119,7 @@ def key_users(text: str, limit: int) -> KeyUsers:
     users = stats.at_key(key, limit)
     is_spelled_out = key == text
     if is_spelled_out and users.jobs:
-        keys_with_secrets = keys.names_of(users.jobs)
+        keys_with_secrets = key_masking.names_of(users.jobs)
         if stored(key) in keys_with_secrets:
             return KeyUsers()
     return users
@@ -133,5 +133,5 @@ def parked_key(text: str) -> str | None:
     if first_missing(key) is not None:  # No stored key has a character that the database's encoding lacks.
         return None
     parked = BlockedExecution.objects.using(database()).filter(waits_for__in=constraints.waits(), key=key)
-    masked_names = keys.names_of(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
+    masked_names = key_masking.names_of(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
     return None if keys.confirms_guess(text, masked_names.get(key, "")) else key

@@ -26,8 +26,7 @@ from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import decode, decode_leniently
 from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.reporting import external, job_sql
-from django_pgbus.reporting.formatting import as_json as as_json
-from django_pgbus.reporting.formatting import aware
+from django_pgbus.reporting.formatting import as_json, aware
 from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking

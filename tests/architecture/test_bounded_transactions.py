@@ -47,6 +47,7 @@ UNBOUNDED = [
     "releases/first_names.py: load",
     "streams/appending.py: _insert_with_retries",
     "observability/snapshot.py: ScrapeSnapshot.part",
+    "worker/stats.py: _without_work",
     # Only a request to the admin calls this.
     "tasks/reruns.py: one_request_at_a_time",
     # This rolls back the blocks that a job has left open, and begins none.

@@ -17,7 +17,7 @@ from django_pgbus.actions.jobs.base import Effect, JobAction, Outcome, Terms
 from django_pgbus.actions.jobs.run_now import RUN_NOW, run_now, run_now_notes
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached, Refusal
 from django_pgbus.postgres.keys import stored
-from django_pgbus.reporting import keys
+from django_pgbus.reporting import key_masking
 from django_pgbus.tasks import redriving
 
 MAX_KEY_CHARACTERS: Final = 200  # A message cuts off a longer key.
@@ -53,7 +53,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members
 
-    masked_names = keys.names_of(sorted(redriven.refused)) if redriven.refused else {}
+    masked_names = key_masking.names_of(sorted(redriven.refused)) if redriven.refused else {}
     for id, refusal in redriven.refused.items():
         yield _describe_refusal(refusal, masked_names), [id]
     for id, workflow_id in redriven.skipped.items():

@@ -40,11 +40,11 @@ class BoundedChangeList(ChangeList):
 
     def filter_choices(self) -> list[tuple[Any, list[Any]]]:
         """Return each filter with the choices that the toolbar links to. A filter with its own template has none."""
-        filters: list[tuple[Any, list[Any]]] = []
+        filter_choices: list[tuple[Any, list[Any]]] = []
         for spec in self.filter_specs:
             has_own_template = spec.template != SimpleListFilter.template
-            filters.append((spec, [] if has_own_template else list(spec.choices(self))))
-        return filters
+            filter_choices.append((spec, [] if has_own_template else list(spec.choices(self))))
+        return filter_choices
 
     def get_ordering_field(self, field_name: Any) -> Any:
         """Return the field to sort by, or None for one that cannot be sorted by."""

@@ -15,8 +15,9 @@ from django_pgbus.actions.rewinding import REWIND
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.inputs import parse_position, parse_time
-from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE, as_json
+from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE
 from django_pgbus.reporting.streams import sensitive_keys, why_hidden
 from django_pgbus.streams import browsing
 from django_pgbus.streams.browsing import StoredEntry

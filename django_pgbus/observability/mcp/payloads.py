@@ -11,7 +11,8 @@ from typing import Any, Final
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.mcp import formatting
 from django_pgbus.reporting import masking
-from django_pgbus.reporting.masking import Contents, as_json
+from django_pgbus.reporting.formatting import as_json
+from django_pgbus.reporting.masking import Contents
 from django_pgbus.tasks.masking import MASK as MASK
 
 REDACTED: Final = "[redacted]"

@@ -20,7 +20,7 @@ from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
 from django_pgbus.reporting.health.problem import Problem, search_query
 from django_pgbus.reporting.health.wording import MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age
 from django_pgbus.reporting.holders_sql import STUCK_KEYS
-from django_pgbus.reporting.keys import names_of
+from django_pgbus.reporting.key_masking import names_of
 from django_pgbus.tasks.secret_keys import ListedKey
 
 STUCK_AFTER: Final = timedelta(minutes=15)  # A lock is stuck if jobs wait this long, and none gets it.

@@ -15,9 +15,9 @@ from django_pgbus.events.stats import Copy, Counts
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.job import published_event
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import as_json
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]

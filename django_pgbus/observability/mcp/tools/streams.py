@@ -12,8 +12,9 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, as_json
+from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES
 from django_pgbus.reporting.streams import (
     HALT_REASON_TEXTS,
     STATUS_LABELS,
