@@ -27,11 +27,15 @@ def stored_names(text: str) -> list[str]:
     """Return `text` and, if it is a handler's name or path, that handler's other names. Return [] for an empty text."""
     if not text:
         return []
-    if text in task_modules:  # A task has no other names.
-        return [text]
     autodiscover(send_signal=False)
     view = known.view()
-    return sorted({text} | _event_handler_names(text, view) | _stream_handler_paths(text, view))
+    task_paths = {*task_modules, *view.names("task")}
+    if text in task_paths:  # A task has no other names.
+        return [text]
+
+    # A function may have been a handler in one release and a task in another. The task's jobs are not the handler's.
+    handler_aliases = _event_handler_names(text, view) | _stream_handler_paths(text, view)
+    return sorted({text} | (handler_aliases - task_paths))
 
 
 def declared_names() -> set[str]:

@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus import Stream, consume, subscribe
+from django_pgbus import Stream, consume, subscribe, task
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.releases import known
@@ -36,6 +36,11 @@ def audit(event):
 
 @subscribe("names.#", name="names-mail")
 def mail(event):
+    pass
+
+
+@task
+def became_a_task():
     pass
 
 
@@ -104,6 +109,14 @@ def test_the_mcp_tools_accept_the_path():
     ids = dead_letters(NAME)
     assert [job.id for job in jobs.pgbus_dead_letters(task=PATH).jobs] == ids
     assert errors.pgbus_errors(task=PATH).dead == 1
+
+
+def test_a_handler_that_became_a_task_does_not_select_the_tasks_jobs(deployed):
+    deployed(HANDLERS, {"former": handler_at(became_a_task.module_path)})
+    [handlers_id] = dead_letters("former")
+    tasks_id = DeadLetterFactory(task=became_a_task.module_path).id
+    assert listed("--task", "former") == [handlers_id]
+    assert listed("--task", became_a_task.module_path) == [tasks_id]
 
 
 def test_a_path_that_is_another_handlers_name_selects_only_that_handler(deployed):
