@@ -2,7 +2,8 @@
 Jobs that another library has sent, and knows by its own id.
 
 A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
-`result_of(job)` and `follow(given)` in its `display` module. A *canvas* is Celery's word for a chain or a group of tasks.
+`result_of(job)`, `follow(given)` and `is_sent(constraints)` in its `display` module. A *canvas* is Celery's word for a
+chain or a group of tasks.
 """
 
 from __future__ import annotations
@@ -97,6 +98,11 @@ def describe(payload: str) -> External | None:
     """Return what another library has stored in a payload, or None for a job of pgbus's own."""
     description: External | None = _first_answer("describe", payload)
     return description
+
+
+def is_sent(constraints: str | None) -> bool:
+    """Return whether another library has sent the job with these stored constraints. This needs no payload."""
+    return bool(_first_answer("is_sent", constraints))
 
 
 def result_of(job: Any) -> Result:

@@ -33,11 +33,11 @@ PAYLOADS = Statement(
 # `max_attempts`, stand at the start of its payload.
 ATTEMPTS = Statement(
     sql="""
-    SELECT id, task, topic, event_id, attempts, left(payload::text, 2000) AS payload_start
+    SELECT id, task, topic, event_id, attempts, constraints::text, left(payload::text, 2000) AS payload_start
     FROM pgbus_delayed
     WHERE id = ANY (%(ids)s::bigint[])
     UNION ALL
-    SELECT id, task, topic, event_id, attempts, left(payload::text, 2000)
+    SELECT id, task, topic, event_id, attempts, constraints::text, left(payload::text, 2000)
     FROM pgbus_blocked_executions
     WHERE id = ANY (%(ids)s::bigint[])
     """

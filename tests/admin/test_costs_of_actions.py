@@ -11,7 +11,9 @@ from django.test import Client
 from django_pgbus import task
 from django_pgbus.actions import jobs as job_actions
 from django_pgbus.doctor import queues as doctor_queues
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.models import Delayed
+from django_pgbus.reporting import external
 from tests.support import rows
 from tests.support.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory, SlotFactory
 from tests.support.terminal import document, pgbus
@@ -86,3 +88,11 @@ def test_run_now_warns_if_it_has_not_checked_every_job(monkeypatch: pytest.Monke
     assert ["dead letter" in note for note in job_actions.RUN_NOW.notes([unimportable])] == [True]
     monkeypatch.setattr(job_actions.run_now, "MAX_EXAMINED_ATTEMPTS", 1)
     assert ["dead letter" in note for note in job_actions.RUN_NOW.notes([delayed(0), delayed(2)])] == [True]
+
+
+def test_run_now_does_not_guess_the_attempts_of_a_celery_task(monkeypatch: pytest.MonkeyPatch) -> None:
+    display = pytest.importorskip("django_pgbus.contrib.celery.display")
+    monkeypatch.setattr(external, "is_sent", display.is_sent)  # The app is not installed here.
+    id = delayed(2)
+    Delayed.objects.filter(pk=id).update(constraints=Constraints(requires=frozenset({"celery"})).text())
+    assert job_actions.RUN_NOW.notes([id]) == job_actions.RUN_NOW.notes([DelayedFactory(task="shop.removed").pk])

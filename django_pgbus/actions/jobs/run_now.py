@@ -17,7 +17,7 @@ from django_pgbus.actions.jobs.base import Effect, JobAction, Outcome, Terms
 from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import operations
 from django_pgbus.queues.stats import MAX_COUNT
-from django_pgbus.reporting import job_sql
+from django_pgbus.reporting import external, job_sql
 from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.masking import Codes
 from django_pgbus.workflows import stats as workflow_stats
@@ -101,8 +101,12 @@ def run_now_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
 def _attempts_left(ids: Sequence[int]) -> dict[int, int | None]:
     """Return how many attempts the delayed and parked ones among the first jobs have left, or None if that is unknown."""
     codes = Codes()
-    attempts_left = {}
+    attempts_left: dict[int, int | None] = {}
     for job in job_sql.ATTEMPTS.rows(ids=list(ids[:MAX_EXAMINED_ATTEMPTS])):
+        if external.is_sent(job.constraints):  # Each call of Celery's `retry()` can name its own limit.
+            attempts_left[job.id] = None
+            continue
+
         code = codes.of(job.task, job.topic, job.event_id)
         # A limit that was stored with a task's job overrides the one that its code declares.
         stored_limit = options_in(job.payload_start).max_attempts if code.kind == "task" else None

@@ -10,9 +10,10 @@ from django.db import Error, transaction
 from django.utils.translation import gettext
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import canvases, payloads, results, sql
+from django_pgbus.contrib.celery import FEATURE, canvases, payloads, results, sql
 from django_pgbus.contrib.celery.lookup import configured_app
 from django_pgbus.formats.document import options_in
+from django_pgbus.jobs.constraints import parse_or_empty
 from django_pgbus.reporting.external import External, Result
 from django_pgbus.reporting.masking import code_at
 from django_pgbus.tasks.masking import MASK
@@ -32,6 +33,11 @@ def describe(payload: str) -> External | None:
     except (LookupError, TypeError, ValueError, RecursionError):
         return None
     return External(id, reprs if "body" in kept or options_in(payload).sensitive else None, canvases.ids_in(payload))
+
+
+def is_sent(constraints: str | None) -> bool:
+    """Return whether the job with these stored constraints is a Celery task's."""
+    return FEATURE in parse_or_empty(constraints).requires
 
 
 def find_jobs(id: str, limit: int) -> list[int]:
