@@ -154,6 +154,13 @@ def test_the_children_of_a_link_run(rerun_all):
     assert run_jobs() == [1, 2]
 
 
+def test_the_command_warns_of_a_batch_even_without_a_question():
+    with Batch():
+        label.enqueue(1)
+    run_jobs()
+    assert str(rerun.BATCH_MEMBERS) in " ".join(pgbus("rerun", "--since", "1h", "--yes").err.split())
+
+
 def test_members_and_callbacks_of_a_batch_run_once(rerun_all):
     with Batch(on_finish=report):
         label.enqueue(1)
