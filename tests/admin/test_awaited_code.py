@@ -40,6 +40,7 @@ def test_the_report_says_what_ends_the_wait_and_leads_to_cancel_all(admin_client
     assert "Another deploy" in problem.cause
     assert "cancel" in problem.action
     assert cancel_all_url(admin_client, problem.query)
+    assert "task=notify" in problem.query
 
 
 @pytest.mark.parametrize("query", ["?q=notify", "?waits_for=feature"])

@@ -523,7 +523,7 @@ def test_a_subscription_counts_and_links_to_the_jobs_that_wait_for_its_handler(
     WorkerFactory(queues="@events: 2")
     SubscriptionFactory(handler="newcomer")
     waiting_ids = park_for_code(Need("handler", "newcomer"), 3)
-    other_ids = park_for_code(Need("handler", "other"), 1)
+    other_ids = park_for_code(Need("handler", "newcomer-too"), 1)
     BlockedExecutionFactory(key=Need("task", rows.TASK).key("default"), waits_for="feature")
 
     context = shown(admin_client)

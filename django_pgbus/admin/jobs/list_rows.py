@@ -102,7 +102,7 @@ class JobRows:
         return row
 
     def _locks_url(self, job: ListedJob) -> str:
-        if not job.key:
+        if not _awaited_key(job):
             return ""
         return self.admin.link(self.request, Semaphore, q=job_labels.key_reference(job.key, job))
 

@@ -11,12 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
+from urllib.parse import urlencode
 
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.execution.runnable import kind_of, load_path
 from django_pgbus.limits.concurrency_stats import Parked
 from django_pgbus.queues.stats import Count
+from django_pgbus.releases.needs import Need
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.awaited_code import AwaitedCode, without_awaited
 from django_pgbus.reporting.health import sql
@@ -65,8 +67,15 @@ def _awaited_code_problem(code: AwaitedCode) -> Problem:
         cause=code.explain(),
         action="" if is_deployed else gettext("Deploy its code, or cancel the jobs."),
         page="blockedexecution",
-        query=search_query(code.need.name) + "&waits_for=feature",
+        query=_jobs_query(code.need) + "&waits_for=feature",
     )
+
+
+def _jobs_query(need: Need) -> str:
+    """Return the query string for the jobs that need this code. A search for "sync" would also list those of "sync-crm"."""
+    if need.kind == "group":  # The name is "STREAM/GROUP", which its jobs have as their topic.
+        return search_query(need.name)
+    return "?" + urlencode({"task": need.name})
 
 
 def _missing_feature_problem(jobs: Count) -> Problem:
