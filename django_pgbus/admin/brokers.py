@@ -28,7 +28,6 @@ from django_pgbus.reporting.streams import STATUS_LABELS, GroupStatus
 from django_pgbus.streams.models import StreamLog
 
 MAX_ERROR_CHARACTERS: Final = 500
-# The colour and label of each state of an inbox.
 HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
     InboxHealth.READING: ("ready", _("connected")),
     InboxHealth.FAILING: ("lost", _("broker unavailable")),
@@ -42,7 +41,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
     page_template = "brokers.html"
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
-        """Return the context for the page."""
+        """Return the three tables, or only a title if no broker is configured."""
         if not get_settings().BROKERS:
             return {"title": _("Brokers")}
         config = get_config()
@@ -69,9 +68,8 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             "destination": _destination(relay_stats.relay),
             "unhandled": formatting.count(group.unhandled) if group else formatting.number(relay_stats.lag),
         }
-        if (
-            stream is None or group is None
-        ):  # The code declares it, but neither `migrate` nor a worker has stored it yet.
+        if stream is None or group is None:
+            # The code declares the relay, but neither `migrate` nor a worker has stored it yet.
             kind, state, reason = STATUS_LABELS[GroupStatus.NOT_STARTED]
             return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
         return {
@@ -86,7 +84,6 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
 
 
 def _destination(relay: Relay) -> str:
-    """Describe where a relay sends its entries."""
     if relay.to:
         return relay.to
     if relay.subject is None:
@@ -128,7 +125,6 @@ def _inbox_row(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
         "rejected": formatting.number(inbox.rejected),
         "dead": formatting.number(inbox.dead_lettered),
         "dead_url": dead_url if inbox.dead_lettered else "",
-        # The tasks, topics and streams that the inbox accepts messages for.
         "allowed": [
             [path_html(task) for task in config.tasks],
             [formatting.printable(topic) for topic in config.topics],

@@ -19,19 +19,18 @@ from django_pgbus.admin.common import formatting
 WIDTH: Final = 1000
 HEIGHT: Final = 100
 VIEW_BOX: Final = f"0 0 {WIDTH} {HEIGHT}"
-GAP: Final = 0.12  # space between bars, as a fraction of the width of one timestamp's column
+GAP_SHARE_OF_COLUMN: Final = 0.12
 TIME_LABEL_COUNT: Final = 5
-AXIS_STEPS: Final = (1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)  # The y-axis ends at one of these, times a power of ten.
-# Round durations, in seconds, at which the y-axis of a duration chart can end.
-TIME_STEPS_SECONDS: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
+AXIS_STEPS: Final = (1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)
+AXIS_ENDS_SECONDS: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
 FLOAT_TOLERANCE: Final = 0.999999  # A value that exceeds a step only by a rounding error still fits it.
 
-Tick = Callable[[datetime], str]  # formats a label on the time axis
+TimeFormatter = Callable[[datetime], str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Series:
-    """One value for each timestamp of a chart. `kind` selects the colour, and `label` names the series in the legend."""
+    """One value for each timestamp of a chart. `kind` selects the colour."""
 
     kind: str
     label: Any
@@ -42,24 +41,24 @@ def sparkline(values: Sequence[float]) -> dict[str, str]:
     """Return the SVG paths of a line and the area below it, or an empty dict for fewer than two values."""
     if len(values) < 2:
         return {}
-    top = max(values) or 1
+    axis_max = max(values) or 1
     step = WIDTH / (len(values) - 1)
     points = []
     for index, value in enumerate(values):
         x = _coordinate(index * step)
-        y = _coordinate(HEIGHT - value / top * HEIGHT)
+        y = _coordinate(HEIGHT - value / axis_max * HEIGHT)
         points.append(f"{x} {y}")
     line = "M" + " L".join(points)
     return {"line": line, "area": f"{line} L{WIDTH} {HEIGHT} L0 {HEIGHT}Z", "box": VIEW_BOX}
 
 
-def stacked(times: Sequence[datetime], all_series: Sequence[Series], tick: Tick) -> dict[str, Any]:
+def stacked(times: Sequence[datetime], all_series: Sequence[Series], format_time: TimeFormatter) -> dict[str, Any]:
     """Return a chart with one bar per timestamp, in which each series lies on top of the previous one."""
     columns = zip(*(series.values for series in all_series), strict=True)
     totals = [sum(value or 0 for value in column) for column in columns]
-    top = _rounded_up(max(totals, default=0))
+    axis_max = _rounded_up(max(totals, default=0))
     column_width = _column_width(times)
-    bar_width = _coordinate(column_width * (1 - GAP))
+    bar_width = _coordinate(column_width * (1 - GAP_SHARE_OF_COLUMN))
 
     stack_heights = [0.0] * len(times)
     paths = []
@@ -68,24 +67,24 @@ def stacked(times: Sequence[datetime], all_series: Sequence[Series], tick: Tick)
         for index, value in enumerate(series.values):
             if not value:
                 continue
-            height = value / top * HEIGHT
+            height = value / axis_max * HEIGHT
             stack_heights[index] += height
-            x = _coordinate(index * column_width + column_width * GAP / 2)
+            x = _coordinate(index * column_width + column_width * GAP_SHARE_OF_COLUMN / 2)
             y = _coordinate(HEIGHT - stack_heights[index])
             path += f"M{x} {y}h{bar_width}v{_coordinate(height)}h-{bar_width}z"
         paths.append(path)
-    return _chart(times, all_series, paths, top=top, tick=tick, format_value=formatting.decimal)
+    return _chart(times, all_series, paths, axis_max=axis_max, format_time=format_time, format_value=formatting.decimal)
 
 
-def lines(times: Sequence[datetime], all_series: Sequence[Series], tick: Tick) -> dict[str, Any]:
+def lines(times: Sequence[datetime], all_series: Sequence[Series], format_time: TimeFormatter) -> dict[str, Any]:
     """Return a line chart of durations in seconds. A value of None leaves a gap in the line."""
     durations = [value for series in all_series for value in series.values if value is not None]
-    top = _rounded_up_duration(max(durations, default=0.0))
-    paths = [_line_path(series.values, top, _column_width(times)) for series in all_series]
-    return _chart(times, all_series, paths, top=top, tick=tick, format_value=formatting.age)
+    axis_max = _rounded_up_duration(max(durations, default=0.0))
+    paths = [_line_path(series.values, axis_max, _column_width(times)) for series in all_series]
+    return _chart(times, all_series, paths, axis_max=axis_max, format_time=format_time, format_value=formatting.age)
 
 
-def _line_path(values: Sequence[float | None], top: float, column_width: float) -> str:
+def _line_path(values: Sequence[float | None], axis_max: float, column_width: float) -> str:
     """Draw each value as a horizontal step, so that one between two gaps is visible too."""
     path = ""
     follows_gap = True
@@ -93,7 +92,7 @@ def _line_path(values: Sequence[float | None], top: float, column_width: float) 
         if value is not None:
             command = "M" if follows_gap else "L"
             x = _coordinate(index * column_width)
-            y = _coordinate(HEIGHT - value / top * HEIGHT)
+            y = _coordinate(HEIGHT - value / axis_max * HEIGHT)
             path += f"{command}{x} {y}h{_coordinate(column_width)}"
         follows_gap = value is None
     return path
@@ -104,11 +103,11 @@ def _chart(
     all_series: Sequence[Series],
     paths: Sequence[str],
     *,
-    top: float,
-    tick: Tick,
+    axis_max: float,
+    format_time: TimeFormatter,
     format_value: Callable[[float], str],
 ) -> dict[str, Any]:
-    """Return a chart's template context. `paths` has the SVG path of each series, and the y-axis ends at the value `top`."""
+    """Return a chart's template context."""
     column_width = _column_width(times)
     table_rows = []  # The templates also show the values as a table, below the chart.
     tooltips = []
@@ -124,8 +123,8 @@ def _chart(
         "box": VIEW_BOX,
         "legend": [{"kind": series.kind, "label": series.label} for series in all_series],
         "shapes": [{"kind": series.kind, "path": path} for series, path in zip(all_series, paths, strict=True)],
-        "scale": [format_value(top), format_value(top / 2), "0"],
-        "times": _time_labels(times, tick),
+        "scale": [format_value(axis_max), format_value(axis_max / 2), "0"],
+        "times": _time_labels(times, format_time),
         "hints": tooltips,
         "wide": _coordinate(column_width),
         "rows": table_rows,
@@ -133,13 +132,13 @@ def _chart(
     }
 
 
-def _time_labels(times: Sequence[datetime], tick: Tick) -> list[str]:
+def _time_labels(times: Sequence[datetime], format_time: TimeFormatter) -> list[str]:
     """Return evenly spaced labels for the time axis, from the first timestamp to the last."""
     if not times:
         return []
     last_index = len(times) - 1
     indexes = [round(label * last_index / (TIME_LABEL_COUNT - 1)) for label in range(TIME_LABEL_COUNT)]
-    return [tick(times[index]) for index in indexes]
+    return [format_time(times[index]) for index in indexes]
 
 
 def _column_width(times: Sequence[datetime]) -> float:
@@ -147,7 +146,7 @@ def _column_width(times: Sequence[datetime]) -> float:
 
 
 def _rounded_up_duration(seconds: float) -> float:
-    for step in TIME_STEPS_SECONDS:
+    for step in AXIS_ENDS_SECONDS:
         if step >= seconds:
             return step
     return _rounded_up(seconds)

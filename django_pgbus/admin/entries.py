@@ -35,10 +35,10 @@ if TYPE_CHECKING:
 else:
     ModelAdmin = admin.ModelAdmin
 
-# Matches one control character or bidirectional override in HTML. The group `kept` matches the value of a form field
-# instead, which the browser must send back unchanged.
-CONTROLS: Final = (
-    r'(?P<kept><textarea\b[^<]*| value="[^"]*")'
+# The value of a form field is matched first and kept, because the browser must send it back unchanged. The other
+# alternatives match one control character or bidirectional override.
+FIELD_VALUE_OR_CONTROL: Final = (
+    r'(?P<field_value><textarea\b[^<]*| value="[^"]*")'
     r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"
     r"|\r(?!\n)"
 )
@@ -55,21 +55,21 @@ def load(name: str) -> Any:
 
 def install_menu(site: Any) -> None:
     """Wrap the site's `get_app_list()`, to order the pgbus pages and hide the unused ones. A second call does nothing."""
-    replacement = vars(site).get("get_app_list")  # None, unless pgbus or the project has set one on this instance
-    is_installed = getattr(replacement, "func", None) is _get_app_list
+    instance_override = vars(site).get("get_app_list")
+    is_installed = getattr(instance_override, "func", None) is _get_app_list
     if not is_installed:
-        site.get_app_list = partial(_get_app_list, site, replacement)
+        site.get_app_list = partial(_get_app_list, site, instance_override)
 
 
-def _get_app_list(site: Any, projects_method: Any, *args: Any, **kwargs: Any) -> Any:
-    """Import the menu at its first use. `projects_method` is any `get_app_list` that the project had set on the site."""
+def _get_app_list(site: Any, projects_get_app_list: Any, *args: Any, **kwargs: Any) -> Any:
+    """Import the menu at its first use."""
     try:
         get_arranged_list = load("common.menu.get_app_list")
     except ImportError:  # A deploy has replaced the files of this running process. The project's pages must still work.
         logging.getLogger("django_pgbus").exception("Could not import the admin's menu. Restart this process.")
-        get_plain_list = projects_method or partial(site.__class__.get_app_list, site)
+        get_plain_list = projects_get_app_list or partial(site.__class__.get_app_list, site)
         return get_plain_list(*args, **kwargs)
-    return get_arranged_list(site, projects_method, *args, **kwargs)
+    return get_arranged_list(site, projects_get_app_list, *args, **kwargs)
 
 
 def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
@@ -77,7 +77,7 @@ def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
 
     def escape(response: Any) -> None:
         html = response.content.decode(response.charset)
-        response.content = re.sub(CONTROLS, lambda match: match["kept"] or escaped(match[0]), html)
+        response.content = re.sub(FIELD_VALUE_OR_CONTROL, lambda match: match["field_value"] or escaped(match[0]), html)
 
     @wraps(view)
     def wrapper(*args: Any, **kwargs: Any) -> Any:
@@ -92,9 +92,9 @@ def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
 class Entry(ModelAdmin):
     """The routes and permissions of a read-only page."""
 
-    page_path: ClassVar[str]  # the class of the page, for `load()`
+    page_path: ClassVar[str]  # such as "locks.LocksAdmin"
     action_names: ClassVar[tuple[str, ...]] = ()  # Each gets a route to the page's `named_action_view()`.
-    action_path: ClassVar[str] = "<path:object_id>/{}/"  # "{}" stands for the action's name.
+    action_path: ClassVar[str] = "<path:object_id>/{}/"
 
     @property
     def urls(self) -> list[URLPattern]:
@@ -127,19 +127,19 @@ class Entry(ModelAdmin):
         return routes
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return False: rows cannot be added in the admin."""
+        """Hide Django's "Add" links, even from a superuser."""
         return False
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return False: rows cannot be edited in the admin."""
+        """Make Django's form read-only, even for a superuser."""
         return False
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return False. Jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
+        """Refuse: jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
         return False
 
     def has_all(self, request: HttpRequest, *permissions: str) -> bool:
-        """Return whether the user has all of these permissions."""
+        """Check permissions given by their full names, such as "pgbus.view_schedule"."""
         user: Any = request.user
         return bool(user.has_perms(permissions))
 
@@ -205,7 +205,7 @@ class DeadLetterEntry(JobsEntry):
 
 
 class BatchEntry(Entry):
-    """Batches."""
+    """Groups of jobs, with their progress and callbacks."""
 
     page_path = "batches.BatchAdmin"
 
@@ -237,7 +237,7 @@ class ScheduleEntry(Entry):
         return self.has_all(request, "pgbus.view_schedule")
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may add schedules."""
+        """Require `view_schedule` too, because saving leads to the schedule's page."""
         return self.has_all(request, "pgbus.view_schedule", "pgbus.add_schedule")
 
 
@@ -335,7 +335,7 @@ class QueueEntry(SinglePageEntry):
 
 
 class WorkerEntry(SinglePageEntry):
-    """Workers."""
+    """Worker processes, with their health and running jobs."""
 
     page_path = "workers.WorkerAdmin"
 

@@ -66,7 +66,7 @@ class InsightFilters:
         )
 
     def url(self, **changes: Any) -> str:
-        """Return a query string for these filters, with the values in `changes` replacing the current ones."""
+        """Return a link to this page with some filters changed, such as "?window=24h&order=failures"."""
         filters = replace(self, **changes)
         query = {"window": filters.window.value, "order": filters.order, "task": filters.task, "queue": filters.queue}
         return f"?{urlencode({name: value for name, value in query.items() if value})}"
@@ -121,7 +121,6 @@ class InsightsAdmin(SinglePageAdmin, InsightsEntry):
 
 
 def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
-    """Yield the summary cards: number of runs, failure rate, run time and wait percentiles, and any other outcomes."""
     yield {
         "label": ngettext("run", "runs", runs.number),
         "number": formatting.number(runs.number),
@@ -183,7 +182,7 @@ def _row(runs: Runs, filters: InsightFilters, grouped_by: Literal["task", "queue
         "name": formatting.printable(name) or gettext("others"),
         "path": path_html(name) if grouped_by == "task" and name else "",
         "url": filters.url(**{grouped_by: name}) if name else "",
-        "chosen": bool(name) and name == getattr(filters, grouped_by),  # The page is filtered by this row already.
+        "chosen": bool(name) and name == getattr(filters, grouped_by),
         "event": runs.event,
         "number": formatting.number(runs.number),
         "per_minute": _per_minute(runs, filters.window),
@@ -209,16 +208,16 @@ def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
     ]
     run_times = Series(kind="busy", label=_("run time"), values=[point.run_p95 for point in points])
     waits = Series(kind="busy", label=_("wait"), values=[point.wait_p95 for point in points])
-    tick = partial(_tick, window=window)
+    format_time = partial(_axis_time, window=window)
 
     return [
-        {"id": "runs", "title": RUN_CHART_TITLES[window], **charts.stacked(times, outcomes, tick)},
-        {"id": "run-time", "title": _("Run time, p95"), **charts.lines(times, [run_times], tick)},
-        {"id": "waits", "title": _("Wait, p95"), **charts.lines(times, [waits], tick)},
+        {"id": "runs", "title": RUN_CHART_TITLES[window], **charts.stacked(times, outcomes, format_time)},
+        {"id": "run-time", "title": _("Run time, p95"), **charts.lines(times, [run_times], format_time)},
+        {"id": "waits", "title": _("Wait, p95"), **charts.lines(times, [waits], format_time)},
     ]
 
 
-def _tick(at: datetime, window: Window) -> str:
+def _axis_time(at: datetime, window: Window) -> str:
     """Return a label of the time axis, such as "Mon 4" in the chart of a week and "14:30" in the others."""
     local = localtime(at) if is_aware(at) else at
     return date_format(local, "D j") if window is Window.WEEK else f"{local:%H:%M}"

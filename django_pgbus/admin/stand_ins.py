@@ -20,7 +20,7 @@ from django.forms.widgets import MediaDefiningClass
 from django_pgbus.admin.entries import Entry, load
 
 BASE_MODULE: Final = "django_pgbus.admin.common.base"
-SET_BY_INIT: Final = {"model", "opts", "admin_site", "formfield_overrides"}  # by `ModelAdmin.__init__()`
+SET_BY_MODEL_ADMIN_INIT: Final = {"model", "opts", "admin_site", "formfield_overrides"}
 # What else Django reads for its URLs, checks and index. A page must not override these or its entry's permissions.
 INHERITED: Final = {"__class__", "get_urls", "get_model_perms", "has_module_permission", "has_view_permission"}
 # `ModelAdmin.get_urls()` reads these methods for its routes, without calling them.
@@ -62,7 +62,7 @@ def stand_in_for(entry: type[Entry]) -> Any:
     """Return the class to register in place of the entry's page."""
     page_module, _, page_name = f"django_pgbus.admin.{entry.page_path}".rpartition(".")
     defined_by_entry = {name for base in entry.__mro__ if issubclass(base, Entry) for name in vars(base)}
-    answered_without_page = {*defined_by_entry, *SET_BY_INIT, *INHERITED, "check"}
+    answered_without_page = {*defined_by_entry, *SET_BY_MODEL_ADMIN_INIT, *INHERITED, "check"}
 
     def may_be_patched(name: str) -> bool:
         """Return whether a class is imported on which the project may have patched this attribute."""
@@ -106,7 +106,7 @@ def stand_in_for(entry: type[Entry]) -> Any:
             return object.__getattribute__(self, name)
 
         def __setattr__(self, name: str, value: Any) -> None:
-            if name not in SET_BY_INIT:  # The project is customizing the admin.
+            if name not in SET_BY_MODEL_ADMIN_INIT:  # The project is customizing the admin.
                 become_page(self)
             object.__setattr__(self, name, value)
 

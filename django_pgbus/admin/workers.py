@@ -20,7 +20,6 @@ from django_pgbus.reporting.workers import NO_JOBS, Recovery, RunningJob, Worker
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats, mark_gone
 
-# The colour, label and explanation of each state of health.
 HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
     Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and taking no new ones")),
@@ -44,7 +43,7 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
     page_template = "workers.html"
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
-        """Return the context for the list of workers."""
+        """Return a row for each worker, with links to its jobs if the user may view those."""
         snapshot = job_status.read_snapshot()
         jobs_by_worker = running_jobs()
         jobs_url = self.link(request, Message)
@@ -59,8 +58,8 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
         }
 
 
-def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[str, Any]:
-    """Return the template row for a worker, without its jobs. `most_characters` shortens its queues and streams."""
+def worker_row(worker: WorkerStats, max_list_characters: int | None = None) -> dict[str, Any]:
+    """Return the template row for a worker, without its jobs."""
     kind, state, detail = HEALTH_LABELS[worker.health]
     host = formatting.printable(worker.host)
     return {
@@ -72,8 +71,8 @@ def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[
         "state": state,
         "detail": detail,
         "dispatcher": worker.dispatcher,
-        "queues": formatting.shortened(worker.queues, most_characters or len(worker.queues)),
-        "streams": formatting.shortened(worker.streams, most_characters or len(worker.streams)),
+        "queues": formatting.shortened(worker.queues, max_list_characters or len(worker.queues)),
+        "streams": formatting.shortened(worker.streams, max_list_characters or len(worker.streams)),
         # The last report of an unresponsive worker is outdated.
         "running": formatting.EMPTY_VALUE if worker.health is Health.SILENT else formatting.number(worker.running),
         "capacity": formatting.number(worker.capacity),

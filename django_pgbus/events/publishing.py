@@ -261,7 +261,7 @@ def encode_payload(payload: Any) -> str:
     fragment of the enclosing JSON object, such as `{"day":"2025-01-31"},"types":[...]`.
     """
     # `takes` begins the error message for a payload that is too large.
-    return encode_typed(payload, name="payload", takes="The payload takes", separator=',"types":')
+    return encode_typed(payload, name="payload", size_error_start="The payload takes", separator=',"types":')
 
 
 def _checked_pair(index: int, pair: Any) -> tuple[str, str]:

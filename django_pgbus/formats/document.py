@@ -27,7 +27,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.payload import decode_value
 
 PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, options or chain.
-# The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
+# W3C Baggage requires support for this size, over all names and values together.
 MAX_HEADER_CHARACTERS: Final = 8192
 
 _SLOT: Final = '{"slot":"'
@@ -36,8 +36,9 @@ _CHAIN: Final = '"chain":'
 _EXTERNAL_ID: Final = '"external_id"'
 _CONTEXT: Final = '"context"'
 _TRACE: Final = ',"trace":'
-_MAX_NUMBER: Final = 1e12  # above any timestamp up to the year 9999
-_LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC).timestamp()  # later dates overflow in other time zones
+_MAX_OPTION_VALUE: Final = 1e12  # above any timestamp up to the year 9999
+# Later dates overflow in other time zones.
+_LATEST_TIMESTAMP: Final = datetime(9999, 12, 30, tzinfo=UTC).timestamp()
 _decode: Final = json.JSONDecoder().raw_decode
 # Compact, as orjson writes it. payload.py parses a payload a second time if orjson would write it differently.
 _encode: Final = json.JSONEncoder(separators=(",", ":")).encode
@@ -116,7 +117,7 @@ class JobOptions(NamedTuple):
     def expires_at(self, enqueued_at: datetime) -> datetime | None:
         """Return the deadline in UTC, for display."""
         deadline = self.deadline(enqueued_at)
-        return None if deadline is None else datetime.fromtimestamp(min(deadline, _LATEST), UTC)
+        return None if deadline is None else datetime.fromtimestamp(min(deadline, _LATEST_TIMESTAMP), UTC)
 
     def overrides(self) -> dict[str, Any]:
         """Return the options that replace those of the task's `Policy`."""
@@ -151,7 +152,7 @@ def options_in(document: str | None) -> JobOptions:
     options = {
         name: value
         for name, value in stored.items()
-        if name in JobOptions._fields and type(value) in {int, float} and 0 < value < _MAX_NUMBER
+        if name in JobOptions._fields and type(value) in {int, float} and 0 < value < _MAX_OPTION_VALUE
     }
     if type(options.get("max_attempts")) is not int:
         options.pop("max_attempts", None)
@@ -235,7 +236,7 @@ def _member_at(document: str, start: int, key: str) -> tuple[Any, int]:
 
 def has_chain(document: str) -> bool:
     """Return whether a task's stored payload belongs to a link of a chain."""
-    if document.startswith(PLAIN_PREFIX):  # the common case
+    if document.startswith(PLAIN_PREFIX):  # a shortcut for most jobs
         return False
     return document.startswith(_CHAIN, _find_options(document).end)
 
@@ -287,8 +288,8 @@ def with_external_id(body: str, id: str) -> str:
     """Return an event's body followed by the id, unless that is empty."""
     if not id:
         return body
-    open_body = body[:-1]  # without its closing brace
-    return f"{open_body},{_EXTERNAL_ID}:{json.dumps(id, ensure_ascii=False)}}}"
+    unclosed_body = body[:-1]
+    return f"{unclosed_body},{_EXTERNAL_ID}:{json.dumps(id, ensure_ascii=False)}}}"
 
 
 def external_id_in(document: str) -> str:
@@ -338,7 +339,7 @@ def rerun_in(document: str) -> StoredRerun | None:
 
 # --- the job of an `on_failure` task --------------------------------------------------------------
 
-FAILURE: Final = "failure"  # the name of the option
+FAILURE: Final = "failure"
 
 
 class StoredFailure(NamedTuple):
@@ -353,7 +354,7 @@ class StoredFailure(NamedTuple):
 
 def failure_in(document: str) -> StoredFailure | None:
     """Return the failure for which a job was enqueued, or None."""
-    failure = _find_options(document).options.get(FAILURE)  # a JSON object with the fields of `StoredFailure`
+    failure = _find_options(document).options.get(FAILURE)
     if not failure:
         return None
     return StoredFailure(*(failure[name] for name in StoredFailure._fields))
@@ -361,7 +362,7 @@ def failure_in(document: str) -> StoredFailure | None:
 
 def same_call(document: str, options: Mapping[str, Any]) -> str:
     """
-    Return a payload with these options, and the arguments, context and trace of a stored payload.
+    Return the payload of an `on_failure` job: these options, and the arguments, context and trace of the job that failed.
 
     A damaged payload must not keep its job from ending. The new one then has `"args":null`, so that its job fails as
     unreadable too.

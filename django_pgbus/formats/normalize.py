@@ -28,12 +28,10 @@ MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
-# The types that `least_size()` counts as 0 bytes.
-_UNSIZED = frozenset({type(None), bool, int, float, datetime.datetime, *TYPED})
+_COUNTED_AS_EMPTY = frozenset({type(None), bool, int, float, datetime.datetime, *TYPED})
 
-# An error message shortens a longer dict key or path.
-_MAX_SHOWN_KEY_LENGTH: Final = 60
-_MAX_SHOWN_STEPS: Final = 10
+_MAX_KEY_LENGTH_IN_ERROR: Final = 60
+_MAX_PATH_STEPS_IN_ERROR: Final = 10
 
 
 class _InvalidValue(Exception):
@@ -48,7 +46,7 @@ class _InvalidValue(Exception):
 
 def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: str | None = None) -> Any:
     """
-    Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
+    Return `value` as lists, dicts, strings, numbers, booleans and None. The path in an error starts with `name`.
 
     If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
     their paths and types are appended to that list (see `typed_values.py`). Otherwise they are rejected, and so are bytes.
@@ -64,51 +62,51 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
 
 def deeper_than(limit: int, value: Any) -> bool:
     """Return whether lists and dicts are nested more than `limit` levels deep. Do not pass a cyclic value."""
-    containers = [value]  # those at one depth
+    level = [value]
     for _ in range(limit + 1):
-        inner_containers = []
-        for container in containers:
+        next_level = []
+        for container in level:
             for part in container.values() if isinstance(container, dict) else container:
                 if isinstance(part, (dict, list)):
-                    inner_containers.append(part)
-        if not inner_containers:
+                    next_level.append(part)
+        if not next_level:
             return False
-        containers = inner_containers
+        level = next_level
     return True
 
 
-def least_size(value: Any, enough: int, depth: int = 0) -> int:
+def least_size(value: Any, stop_above: int, depth: int = 0) -> int:
     """
     Return a lower bound for the bytes that `value` takes as JSON, without copying any of it.
 
-    Counting stops once it exceeds `enough`. Raises RecursionError if the value is cyclic or nested too deeply.
+    Raises RecursionError if the value is cyclic or nested too deeply.
     `depth` is the number of containers around the value.
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
         if isinstance(value, (str, bytes)):
             return len(value)
-        if kind in _UNSIZED or isinstance(value, _BYTES) or not isinstance(value, (Mapping, Sequence)):
+        if kind in _COUNTED_AS_EMPTY or isinstance(value, _BYTES) or not isinstance(value, (Mapping, Sequence)):
             return 0  # It is small, or the encoder will refuse it.
         kind = dict if isinstance(value, Mapping) else list
     if depth > MAX_DEPTH:
         raise RecursionError
 
     size = len(value)  # A comma or a bracket follows each part.
-    if size > enough:
+    if size > stop_above:
         return size
     parts = value
     if kind is dict:
         for key in value:
-            size += len(key) if type(key) is str else least_size(key, enough, depth + 1)
+            size += len(key) if type(key) is str else least_size(key, stop_above, depth + 1)
         parts = value.values()
     for part in parts:
         part_type = type(part)
         if part_type is str:  # Strings and scalars are handled here, which saves a call for each.
             size += len(part)
-        elif part_type not in _UNSIZED:
-            size += least_size(part, enough - size, depth + 1)
-            if size > enough:
+        elif part_type not in _COUNTED_AS_EMPTY:
+            size += least_size(part, stop_above - size, depth + 1)
+            if size > stop_above:
                 break
     return size
 
@@ -118,7 +116,7 @@ class _Walk:
 
     def __init__(self, root: str, types: list[Any] | None) -> None:
         self.path: list[str | int] = [root]  # leads to the current part, as in ["kwargs", "items", 0]
-        self.ancestors: list[int] = []  # the id() of each enclosing container, to check cycles and depth
+        self.enclosing_ids: list[int] = []
         self.types = types  # gets an entry such as [["args", 0], "uuid"] for each value that is stored as text
 
 
@@ -127,7 +125,7 @@ def _plain(value: Any, walk: _Walk) -> Any:
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
-        return _string(value, verb="contains")
+        return _string(value, error_verb="contains")
     if isinstance(value, int):
         return _integer(value)
     if isinstance(value, float):
@@ -135,20 +133,20 @@ def _plain(value: Any, walk: _Walk) -> Any:
             raise _InvalidValue(f"is {float(value)!r}, which is not JSON serializable", "Pass None, or leave it out.")
         return float(value)
     if isinstance(value, Mapping) or (isinstance(value, Sequence) and not isinstance(value, _BYTES)):
-        ancestors = walk.ancestors
-        if id(value) in ancestors:
+        enclosing_ids = walk.enclosing_ids
+        if id(value) in enclosing_ids:
             raise _InvalidValue("contains itself", "Pass a value without cycles.")
-        if len(ancestors) >= MAX_DEPTH:
+        if len(enclosing_ids) >= MAX_DEPTH:
             raise _InvalidValue(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
-        ancestors.append(id(value))
+        enclosing_ids.append(id(value))
         plain = _dict(value, walk) if isinstance(value, Mapping) else _list(value, walk)
-        ancestors.pop()
+        enclosing_ids.pop()
         return plain
     if walk.types is not None and isinstance(value, bytes):
-        return _string(_decoded(value, verb="is"), verb="contains")
+        return _string(_decoded(value, error_verb="is"), error_verb="contains")
     if walk.types is not None and isinstance(value, TYPED):
         text, kind = _typed(value)
-        walk.types.append([walk.path.copy(), kind])  # such as [["args", 0], "uuid"], for the worker to restore it
+        walk.types.append([walk.path.copy(), kind])
         return text
     raise _InvalidValue(
         f"is {_type_with_article(value)}, which is not JSON serializable", _remedy_for(value), error=InvalidPayloadType
@@ -171,7 +169,7 @@ def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
     key_kinds: dict[str, str] = {}
     for key, part in value.items():
         text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
-        stored_key = _string(text, verb="has a key with")
+        stored_key = _string(text, error_verb="has a key with")
         if stored_key in plain:
             raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
         if kind != "str":
@@ -197,7 +195,7 @@ def _key(key: Any, walk: _Walk) -> tuple[str, str]:
     """Return the stored text and the type name of a dict key that is not a string."""
     if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
         if isinstance(key, bytes):
-            return _decoded(key, verb="has a key that is"), "str"
+            return _decoded(key, error_verb="has a key that is"), "str"
         if key is None or isinstance(key, (int, float)):
             return to_text(_plain(key, walk))
         if isinstance(key, TYPED):
@@ -218,28 +216,28 @@ def _typed(value: Any) -> tuple[str, str]:
     return to_text(value)
 
 
-def _decoded(value: bytes, verb: str) -> str:
-    """Return bytes as a string, as Django's own backends do. In an error message, `verb` follows the value's path."""
+def _decoded(value: bytes, error_verb: str) -> str:
+    """Return bytes as a string, as Django's own backends do."""
     try:
         return value.decode()
     except UnicodeDecodeError:
         raise _InvalidValue(
-            f"{verb} a bytes value that is not valid UTF-8",
+            f"{error_verb} a bytes value that is not valid UTF-8",
             "Pass base64.b64encode(value).decode().",
             error=InvalidPayloadType,
         ) from None
 
 
-def _string(value: str, verb: str) -> str:
-    """Return a plain `str` that PostgreSQL can store. In an error message, `verb` follows the value's path."""
+def _string(value: str, error_verb: str) -> str:
+    """Return a plain `str` that PostgreSQL can store."""
     if (nul_index := value.find("\x00")) >= 0:
         raise _InvalidValue(
-            f"{verb} a NUL character (at {nul_index}), which PostgreSQL cannot store",
+            f"{error_verb} a NUL character (at {nul_index}), which PostgreSQL cannot store",
             'Remove it: value.replace("\\x00", "").',
         )
     if match := _SURROGATE.search(value):
         raise _InvalidValue(
-            f"{verb} half of a surrogate pair (U+{ord(match[0]):04X} at {match.start()}), which is not valid Unicode",
+            f"{error_verb} half of a surrogate pair (U+{ord(match[0]):04X} at {match.start()}), which is not valid Unicode",
             'Replace it: value.encode("utf-8", "replace").decode().',
         )
     return str.__str__(value)  # str() would call a subclass's own __str__(), which gives an enum member's name.
@@ -257,11 +255,11 @@ def _subscripts(steps: list[str | int]) -> str:
     """Return a path as an error message shows it, such as "['items'][0]"."""
     subscripts = []
     for step in steps:
-        if isinstance(step, str) and len(step) > _MAX_SHOWN_KEY_LENGTH:
-            step = step[: _MAX_SHOWN_KEY_LENGTH - len("...")] + "..."
+        if isinstance(step, str) and len(step) > _MAX_KEY_LENGTH_IN_ERROR:
+            step = step[: _MAX_KEY_LENGTH_IN_ERROR - len("...")] + "..."
         subscripts.append(f"[{step!r}]")
-    if len(subscripts) > _MAX_SHOWN_STEPS:
-        subscripts = [*subscripts[: _MAX_SHOWN_STEPS - 2], "..."]
+    if len(subscripts) > _MAX_PATH_STEPS_IN_ERROR:
+        subscripts = [*subscripts[: _MAX_PATH_STEPS_IN_ERROR - 2], "..."]
     return "".join(subscripts)
 
 

@@ -11,8 +11,6 @@ listed beside the data, and UTF-8 bytes, which become strings. `encode_value` ac
 A value is measured first, because encoding a huge one can use up the memory, and orjson then crashes the process. The
 fast path then encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` convert the value
 in Python, or find the invalid part.
-
-A parameter `takes` is the start of an error message about size, such as "The arguments take".
 """
 
 from __future__ import annotations
@@ -33,8 +31,8 @@ from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.reprs import short_repr
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
-# With these options, orjson refuses dataclasses, dates and subclasses instead of silently converting them.
-_STRICT = orjson and (
+# By default, orjson silently converts dataclasses, dates and subclasses, which would then decode to something else.
+_NO_CONVERSIONS = orjson and (
     orjson.OPT_PASSTHROUGH_DATACLASS | orjson.OPT_PASSTHROUGH_DATETIME | orjson.OPT_PASSTHROUGH_SUBCLASS
 )
 
@@ -49,8 +47,8 @@ _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 # newline.
 RESULT_SEPARATOR: Final = "\n"
 
-# A value that may be within this many bytes of the limit is still encoded, so that its error can give the exact size.
-_MARGIN_BYTES: Final = 2 * 1024 * 1024
+# A value that is only a little over the limit is still encoded, so that its error can give the exact size.
+_MAX_ENCODED_EXCESS_BYTES: Final = 2 * 1024 * 1024
 
 _is_limited: Final = ContextVar("pgbus_payload_is_limited", default=True)
 
@@ -81,14 +79,10 @@ def size_limit() -> int:
     return get_settings().MAX_PAYLOAD_BYTES if _is_limited.get() else sys.maxsize
 
 
-def far_too_large(takes: str, path: str, culprit: str = "") -> InvalidPayload:
-    """
-    Return the error for a value that is refused without being encoded, so that its exact size is unknown.
-
-    `culprit` ends the first sentence, as in ", most of it args[0]".
-    """
+def far_too_large(size_error_start: str, path: str, cause_clause: str = "") -> InvalidPayload:
+    """Return the error for a value that is refused without being encoded, so that its exact size is unknown."""
     return InvalidPayload(
-        f"{takes} more than the {size_limit():,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows{culprit}. "
+        f"{size_error_start} more than the {size_limit():,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows{cause_clause}. "
         "Store the data and pass its key.",
         path=path,
     )
@@ -104,15 +98,15 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     positional = list(args)
     document = {"args": positional, "kwargs": kwargs}
     limit = size_limit()
-    far_over_limit = limit + _MARGIN_BYTES
+    max_encoded_bytes = limit + _MAX_ENCODED_EXCESS_BYTES
     # Measure the two parts, which are at depth 1. Measuring the document would take three times as long for a typical call.
     try:
-        size = least_size(positional, far_over_limit, 1) if positional else 0
-        size += least_size(kwargs, far_over_limit, 1) if kwargs else 0
+        size = least_size(positional, max_encoded_bytes, 1) if positional else 0
+        size += least_size(kwargs, max_encoded_bytes, 1) if kwargs else 0
     except _JSON_ERRORS:  # The slow path finds the invalid part, such as a cycle.
         return _prepare_slowly(document)
-    if size > far_over_limit:
-        path = _largest_argument(document, far_over_limit)
+    if size > max_encoded_bytes:
+        path = _largest_argument(document, max_encoded_bytes)
         raise far_too_large("The arguments take", path, f", most of it {path}")
 
     round_trip = _exact_round_trip(document)
@@ -187,48 +181,47 @@ def encode_result(value: Any) -> str:
 
     If it contains values that JSON has no type for, such as dates, RESULT_SEPARATOR and a list of their types follow.
     """
-    if value is None:  # the common case
+    if value is None:  # a shortcut for most tasks
         return "null"
     return encode_typed(value, "result", "The return value takes", RESULT_SEPARATOR)
 
 
-def encode_typed(value: Any, name: str, takes: str, separator: str, root: str | None = None) -> str:
+def encode_typed(value: Any, name: str, size_error_start: str, separator: str, root: str | None = None) -> str:
     """
     Like `encode_value`, but also accept values that JSON has no type for, such as UUIDs and dates.
 
     If there are any, append `separator` and a JSON list of their paths and types, which start with `root` or `name`.
     """
     limit = size_limit()
-    if round_trip := _measured_round_trip(value, limit, takes, name):
+    if round_trip := _measured_round_trip(value, limit, size_error_start, name):
         raw, _ = round_trip
     else:
-        types: list[
-            Any
-        ] = []  # `to_json_types()` adds an entry such as [["result", "id"], "uuid"] for each typed value.
+        # `to_json_types()` adds an entry such as [["result", "id"], "uuid"] for each typed value.
+        types: list[Any] = []
         plain = to_json_types(value, name, types, root)
         raw, _ = _round_trip(plain)
         if types:
-            _check_types_size(types, takes, name)
+            _check_types_size(types, size_error_start, name)
             raw_types, _ = _round_trip(types)
             raw += separator.encode() + raw_types
     if len(raw) > limit:
-        raise _too_large(takes, raw, name)
+        raise _too_large(size_error_start, raw, name)
     return raw.decode()
 
 
-def encode_value(value: Any, name: str, takes: str) -> str:
+def encode_value(value: Any, name: str, size_error_start: str) -> str:
     """
     Return a value as JSON, or raise InvalidPayload naming the part that cannot be stored.
 
-    `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
+    An error reads "properties['a'] is a set, ..." for the `name` "properties", or "The properties take 2,000,000 bytes ...".
     """
     limit = size_limit()
-    round_trip = _measured_round_trip(value, limit, takes, name)
+    round_trip = _measured_round_trip(value, limit, size_error_start, name)
     if round_trip is None:
         round_trip = _round_trip(to_json_types(value, name))
     raw, _ = round_trip
     if len(raw) > limit:
-        raise _too_large(takes, raw, name)
+        raise _too_large(size_error_start, raw, name)
     return raw.decode()
 
 
@@ -256,7 +249,7 @@ def decode_result(text: str | None) -> Any:
     return document["result"]
 
 
-def _check_types_size(types: list[Any], takes: str, path: str) -> None:
+def _check_types_size(types: list[Any], size_error_start: str, path: str) -> None:
     """
     Raise InvalidPayload if the list that records the path and type of each UUID, date or similar value is too large.
 
@@ -265,18 +258,18 @@ def _check_types_size(types: list[Any], takes: str, path: str) -> None:
     value_paths = (entry[0] for entry in types)  # such as ["kwargs", "items", 0]
     key_characters = sum(len(step) for value_path in value_paths for step in value_path if isinstance(step, str))
     if key_characters > size_limit():
-        raise far_too_large(takes, path, f", counting the paths of {len(types):,} typed values")
+        raise far_too_large(size_error_start, path, f", counting the paths of {len(types):,} typed values")
 
 
-def _measured_round_trip(value: Any, limit: int, takes: str, name: str) -> _RoundTrip | None:
+def _measured_round_trip(value: Any, limit: int, size_error_start: str, name: str) -> _RoundTrip | None:
     """Try the fast path, or return None if the value needs `to_json_types()`. Raise if it is far over `limit`."""
-    far_over_limit = limit + _MARGIN_BYTES
+    max_encoded_bytes = limit + _MAX_ENCODED_EXCESS_BYTES
     try:
-        size = least_size(value, far_over_limit)
+        size = least_size(value, max_encoded_bytes)
     except _JSON_ERRORS:
         return None
-    if size > far_over_limit:
-        raise far_too_large(takes, name)
+    if size > max_encoded_bytes:
+        raise far_too_large(size_error_start, name)
     return _exact_round_trip(value)
 
 
@@ -293,12 +286,12 @@ def _exact_round_trip(value: Any) -> _RoundTrip | None:
     return None
 
 
-def _largest_argument(document: dict[str, Any], enough: int) -> str:
-    """Return the path of the largest argument, such as "args[0]". Measuring one stops at `enough` bytes."""
+def _largest_argument(document: dict[str, Any], stop_above: int) -> str:
+    """Return the path of the largest argument, such as "args[0]"."""
     sizes = {}
     for path, argument in _arguments(document):
         with suppress(*_JSON_ERRORS):  # Another argument may be invalid in some other way.
-            sizes[path] = least_size(argument, enough)
+            sizes[path] = least_size(argument, stop_above)
     return max(sizes, key=lambda path: sizes[path], default="")
 
 
@@ -319,7 +312,7 @@ def _through_orjson(value: Any) -> _RoundTrip | None:
     if orjson is None:
         return None
     try:
-        raw = orjson.dumps(value, option=_STRICT)
+        raw = orjson.dumps(value, option=_NO_CONVERSIONS)
     except TypeError:  # Raised for integers over 64 bits, keys of a str subclass, and non-JSON types.
         return None
     return raw, orjson.loads(raw)
@@ -344,16 +337,16 @@ def _parse(text: str) -> Any:
 
 
 def _arguments_too_large(raw: bytes, document: dict[str, Any]) -> InvalidPayload:
-    """Return the error for arguments whose JSON `raw` is over the limit. It names the largest argument."""
+    """Return an error that names the largest argument."""
     sizes = {path: _json_size(argument) for path, argument in _arguments(document)}
     path = max(sizes, key=lambda path: sizes[path], default="")
-    culprit = f", most of it {path} ({sizes[path]:,})" if sizes else ""
-    return _too_large("The arguments take", raw, path, culprit)
+    cause_clause = f", most of it {path} ({sizes[path]:,})" if sizes else ""
+    return _too_large("The arguments take", raw, path, cause_clause)
 
 
-def _too_large(takes: str, raw: bytes, path: str, culprit: str = "") -> InvalidPayload:
+def _too_large(size_error_start: str, raw: bytes, path: str, cause_clause: str = "") -> InvalidPayload:
     return InvalidPayload(
-        f"{takes} {len(raw):,} bytes as JSON{culprit}; "
+        f"{size_error_start} {len(raw):,} bytes as JSON{cause_clause}; "
         f"PGBUS['MAX_PAYLOAD_BYTES'] allows {get_settings().MAX_PAYLOAD_BYTES:,}. Store the data and pass its key.",
         path=path,
     )

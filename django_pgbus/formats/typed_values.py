@@ -27,12 +27,11 @@ from django_pgbus.reprs import short_repr
 
 TYPED: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass of date.
 
-# The errors that `from_text` raises. An unknown time zone is a LookupError, and an invalid Decimal an ArithmeticError.
+# An unknown time zone is a LookupError, and an invalid Decimal an ArithmeticError.
 PARSE_ERRORS: Final = (ValueError, TypeError, LookupError, ArithmeticError, OSError)
 
-# The decimal context for stored Decimals. The thread's own context may have its traps disabled, and would then read
-# invalid text as NaN.
-_DECIMALS: Final = Context(traps=[InvalidOperation], capitals=1)
+# The thread's own context may have its traps disabled, and would then read invalid text as NaN.
+_DECIMAL_CONTEXT: Final = Context(traps=[InvalidOperation], capitals=1)
 
 
 def to_text(value: Any) -> tuple[str, str]:
@@ -47,7 +46,7 @@ def to_text(value: Any) -> tuple[str, str]:
         case UUID():
             return UUID.__str__(value), "uuid"
         case Decimal():
-            return _DECIMALS.to_sci_string(value), "decimal"
+            return _DECIMAL_CONTEXT.to_sci_string(value), "decimal"
         case datetime():
             return datetime.isoformat(value), f"datetime{_fold_and_zone(value)}"
         case date():
@@ -108,7 +107,7 @@ def _duration(text: str) -> timedelta:
 
 _PARSERS: Final[dict[str, Callable[[str], Any]]] = {
     "uuid": UUID,
-    "decimal": lambda text: Decimal(text, _DECIMALS),
+    "decimal": lambda text: Decimal(text, _DECIMAL_CONTEXT),
     "date": date.fromisoformat,
     "time": time.fromisoformat,
     "datetime": datetime.fromisoformat,
@@ -149,10 +148,10 @@ def restore(document: dict[str, Any], types: object) -> None:
             _apply(document, entry)
             continue
         # Raised without the parser's error as its context, because that error may quote a sensitive value.
-        raise _unusable(index, entry)
+        raise _unusable_entry_error(index, entry)
 
 
-def _unusable(index: int, entry: object) -> InvalidPayload:
+def _unusable_entry_error(index: int, entry: object) -> InvalidPayload:
     kind = entry[1] if isinstance(entry, list) and len(entry) > 1 and isinstance(entry[1], str) else None
     return InvalidPayload(
         f'Entry {index} of the stored "types" (kind {short_repr(kind)}) cannot be applied. It is damaged, names a time '

@@ -24,7 +24,7 @@ MAX_WARNINGS_PER_CODE: Final = 4  # The linked pages show the rest.
 
 def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
     """Return the problems whose pages the user may view, each with the links that the user may follow."""
-    page_urls = _page_urls(pages)
+    page_urls = _alarm_urls_by_page(pages)
     retry_urls = _retry_urls(pages, user)
     problems = health.find_problems(data.health, name_workers="worker" in pages)
     problems += _long_job_problems(data.long_jobs or ())
@@ -38,8 +38,7 @@ def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
     return rows
 
 
-def _page_urls(pages: Pages) -> dict[str, str]:
-    """Return where an alarm leads, by the problem's `page`."""
+def _alarm_urls_by_page(pages: Pages) -> dict[str, str]:
     urls = dict(pages)
     if "deadletter" in pages and "error" in pages:  # The Errors page groups the dead letters.
         urls["deadletter"] = pages["error"]

@@ -54,11 +54,10 @@ def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
     return {"url": url, "label": label, "number": number, "note": note, "alarm": False}
 
 
-def _count_card(url: str, label: Callable[[int], str], count: Count | None, note: str = "") -> Card:
-    """Return a card for a count. `label` returns the singular or plural label for a number."""
+def _count_card(url: str, label_for: Callable[[int], str], count: Count | None, note: str = "") -> Card:
     if count is None:
-        return _card(url, label(0), None)
-    return _card(url, label(count.number), formatting.backlog(count), note)
+        return _card(url, label_for(0), None)
+    return _card(url, label_for(count.number), formatting.backlog(count), note)
 
 
 def _ready_and_running_cards(jobs_url: str, totals: QueueTotals | None) -> Iterator[Card]:
@@ -67,7 +66,7 @@ def _ready_and_running_cards(jobs_url: str, totals: QueueTotals | None) -> Itera
     yield _count_card(ready_url, lambda n: ngettext("ready", "ready", n), ready)
 
     oldest = formatting.age_or_dash(totals.oldest_ready) if totals else None
-    is_age = totals is not None and totals.oldest_ready is not None  # Otherwise the card shows a dash.
+    is_age = totals is not None and totals.oldest_ready is not None
     yield {**_card(ready_url, gettext("oldest ready"), oldest), "is_age": is_age}
 
     running = totals.running if totals else None
@@ -79,8 +78,8 @@ def _retrying_card(pages: Pages, data: OverviewData) -> Card:
     url = f"{pages['delayed']}?reason=retry"
     retrying = None
     note = ""
-    if data.delays is not None:
-        retrying = sum((delays.retrying for delays in data.delays.values()), Count(0))
+    if data.delays_by_queue is not None:
+        retrying = sum((delays.retrying for delays in data.delays_by_queue.values()), Count(0))
         stream_alarms = data.health.stream_alarms
         if stream_alarms is not None and stream_alarms.retrying:
             entries = stream_alarms.retrying
@@ -126,9 +125,9 @@ def _workers_card(url: str, workers: Sequence[WorkerStats] | None) -> Card:
 
 
 def _run_cards(url: str, data: OverviewData) -> list[Card]:
-    if data.minutes is None or data.paces is None:
+    if data.minutes is None or data.paces_by_queue is None:
         return [_card(url, gettext("finished per minute"), None), _card(url, gettext("failures"), None)]
-    return [_throughput_card(url, data.minutes, data.paces), _failure_rate_card(url, data.minutes)]
+    return [_throughput_card(url, data.minutes, data.paces_by_queue), _failure_rate_card(url, data.minutes)]
 
 
 def _throughput_card(url: str, minutes: Sequence[Point], paces: Mapping[str, Pace]) -> Card:

@@ -28,7 +28,7 @@ def overview(app_list: Sequence[dict[str, Any]], user: Any) -> dict[str, Any]:
     return {
         "now": formatting.timestamp(timezone.now()),
         "pages": pages,
-        "unread": data.unread,
+        "unread": data.failed_part_labels,
         "warnings": alarms(pages, data, user),
         "marked": links_to_marked_tables(tables),
         "cards": list(cards(pages, data)),

@@ -50,12 +50,12 @@ class OverviewData:
     """The results of `PARTS`. A field is None if its query has failed, or if the user may not view it."""
 
     health: Readings
-    paces: Mapping[str, Pace] | None  # how fast each queue's runs succeed and fail
+    paces_by_queue: Mapping[str, Pace] | None
     long_jobs: Sequence[LongJob] | None
-    delays: Mapping[str, Delays] | None  # by queue
+    delays_by_queue: Mapping[str, Delays] | None
     streams: Sequence[StreamState] | None
-    minutes: Sequence[Point] | None  # the runs of each minute of the last hour, oldest first
-    unread: list[str]  # the labels of the parts that have failed
+    minutes: Sequence[Point] | None  # the last hour, oldest first
+    failed_part_labels: list[str]
 
 
 # --- The parts ----------------------------------------------------------------------------------------------
@@ -64,6 +64,7 @@ class OverviewData:
 
 
 def _read_stopped_and_breakers() -> Any:
+    """Count the halted and paused keys, and learn in the same query whether any circuit breaker is open."""
     return STOPPED_AND_BREAKERS.row(**stopped_params())
 
 
@@ -119,17 +120,17 @@ def parts_for(pages: Pages) -> list[str]:
 
 
 def read(part_names: Sequence[str]) -> OverviewData:
-    """Read these parts. A failure raises nothing, but is listed in `unread`."""
+    """Read these parts. A failure raises nothing, but is listed in `failed_part_labels`."""
     with shared_reads():
-        results, unread = _read_parts(part_names)
+        results, failed_part_labels = _read_parts(part_names)
     return OverviewData(
         health=Readings.from_parts(results),
-        paces=results.get("paces"),
+        paces_by_queue=results.get("paces"),
         long_jobs=results.get("long"),
-        delays=results.get("delays"),
+        delays_by_queue=results.get("delays"),
         streams=results.get("streams"),
         minutes=results.get("series"),
-        unread=unread,
+        failed_part_labels=failed_part_labels,
     )
 
 
@@ -141,7 +142,7 @@ def _read_parts(names: Sequence[str]) -> tuple[dict[str, Any], list[str]]:
     remaining parts are read in a new one.
     """
     results: dict[str, Any] = {}
-    unread: list[str] = []
+    failed_part_labels: list[str] = []
     remaining = deque(names)
     while remaining:
         name = remaining[0]
@@ -156,11 +157,11 @@ def _read_parts(names: Sequence[str]) -> tuple[dict[str, Any], list[str]]:
             if not isinstance(error, (PageTimeoutError, DatabaseError)):  # Any other error is a bug in pgbus.
                 logger.exception("Failed to load the admin page section %r.", name)
             if not has_begun:  # The database is unreachable, so give up the remaining parts.
-                unread += [str(PARTS[skipped].label) for skipped in remaining]
+                failed_part_labels += [str(PARTS[skipped].label) for skipped in remaining]
                 break
             results.pop(name, None)  # The part has a result if it was the commit that failed.
-            unread.append(_failure_label(PARTS[name], error))
-    return results, unread
+            failed_part_labels.append(_failure_label(PARTS[name], error))
+    return results, failed_part_labels
 
 
 def _failure_label(part: Part, error: Exception) -> str:

@@ -30,10 +30,10 @@ from django_pgbus.worker.stats import Health, WorkerStats
 Table = dict[str, Any]
 
 MAX_ROWS: Final = 15
-MAX_IDLE_CHARACTERS: Final = 100  # of the line that names the idle queues
-MAX_SERVED_CHARACTERS: Final = 80  # of a worker's queues, and of its streams
+MAX_IDLE_NAMES_CHARACTERS: Final = 100
+MAX_WORKER_LIST_CHARACTERS: Final = 80
 WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
-WARNING_KINDS: Final = ("lost", "waiting")  # red and amber
+RED_AND_AMBER_KINDS: Final = ("lost", "waiting")
 TABLE_TITLES: Final = {
     "queues": _("Queues"),
     "workers": _("Workers"),
@@ -66,14 +66,13 @@ def links_to_marked_tables(tables: Mapping[str, Table]) -> list[dict[str, str]]:
 
 
 def _is_marked(row: Mapping[str, Any]) -> bool:
-    """Return whether a row is red or amber, or is that of a stream with warnings ("attention")."""
     if row.get("status") == "parked":  # A limit parks jobs when it works as intended.
         return False
-    return row.get("kind") in WARNING_KINDS or bool(row.get("attention"))
+    return row.get("kind") in RED_AND_AMBER_KINDS or bool(row.get("attention"))  # Only streams have "attention".
 
 
 def _table(url: str, rows: list[dict[str, Any]], *, total: int) -> Table:
-    """Return a table with these rows. It mentions its limit if they are not all of the `total`."""
+    """Return a table's context. "most" makes the template say that only so many rows are listed."""
     return {"url": url, "rows": rows, "most": formatting.number(MAX_ROWS) if total > MAX_ROWS else ""}
 
 
@@ -87,11 +86,11 @@ def _unread_table(url: str) -> Table:
 def _queues_table(pages: Pages, data: OverviewData) -> Table:
     """Return a row for each of the most urgent queues, sorted by name. The idle queues share one line."""
     url = pages["queuestate"]
-    has_rates = data.paces is not None and "runcount" in pages
+    has_rates = data.paces_by_queue is not None and "runcount" in pages
     if data.health.queues is None or data.health.workers is None:
         return {**_unread_table(url), "has_rates": has_rates, "idle": ""}
 
-    views = queue_views(data.health.queues, data.health.workers, data.paces)
+    views = queue_views(data.health.queues, data.health.workers, data.paces_by_queue)
     idle_names = sorted(view.stats.name for view in views if _is_idle(view))
     busy_views = sorted((view for view in views if not _is_idle(view)), key=_urgency)
     rows = [_queue_row(pages, view) for view in sorted(busy_views[:MAX_ROWS], key=lambda view: view.stats.name)]
@@ -109,7 +108,7 @@ def _idle_line(names: Sequence[str]) -> str:
     text = ngettext("%(number)s idle queue: %(names)s", "%(number)s idle queues: %(names)s", len(names))
     return text % {
         "number": formatting.number(len(names)),
-        "names": formatting.shortened(", ".join(names), MAX_IDLE_CHARACTERS),
+        "names": formatting.shortened(", ".join(names), MAX_IDLE_NAMES_CHARACTERS),
     }
 
 
@@ -124,7 +123,7 @@ def _queue_row(pages: Pages, view: QueueView) -> dict[str, Any]:
     queue = view.stats
     jobs_url = pages.get("message")
     parked_jobs_url = pages.get("blockedexecution")
-    # The routes of the Queues page. "*" marks the queues "." and "..", and needs no quoting.
+    # "*" marks the queues "." and "..", and needs no quoting.
     actions_url = pages["queuestate"] + quote(to_segment(queue.name), safe="*")
     return {
         "name": formatting.printable(queue.name),
@@ -164,7 +163,7 @@ def _workers_table(url: str, workers: Sequence[WorkerStats] | None) -> Table:
     if workers is None:
         return _unread_table(url)
     worst_first = sorted(workers, key=lambda worker: WORST_FIRST.index(worker.health))
-    rows = [worker_row(worker, most_characters=MAX_SERVED_CHARACTERS) for worker in worst_first[:MAX_ROWS]]
+    rows = [worker_row(worker, max_list_characters=MAX_WORKER_LIST_CHARACTERS) for worker in worst_first[:MAX_ROWS]]
     return _table(url, rows, total=len(workers))
 
 

@@ -17,8 +17,8 @@ from django_pgbus.admin.schedules.forms import (
     why_not_editable,
 )
 from django_pgbus.admin.schedules.states import (
-    DISABLED_STATES,
     SOURCES,
+    STATES_WITHOUT_NEXT_RUN,
     JobLinks,
     last_outcome,
     shown_state,
@@ -53,7 +53,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         "task": path_html(schedule.task),
         "is_task_missing": task is None,
         "arguments": formatting.pretty(contents.document),
-        "slots": [] if schedule.state in DISABLED_STATES else shown_slots(timing_of(schedule)),
+        "slots": [] if schedule.state in STATES_WITHOUT_NEXT_RUN else shown_slots(timing_of(schedule)),
         "runs": [
             {"at": formatting.timestamp(run.slot), "manual": run.manual, "job": jobs.shown(run.job_id)} for run in runs
         ],
@@ -65,7 +65,11 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
 
 def _facts(schedule: Any, jobs: JobLinks) -> list[tuple[str, Any]]:
     """Return the label and value of each of the schedule's options. Those that are not set or do not apply are left out."""
-    next_run = formatting.EMPTY_VALUE if schedule.state in DISABLED_STATES else formatting.timestamp(schedule.next_slot)
+    next_run = (
+        formatting.EMPTY_VALUE
+        if schedule.state in STATES_WITHOUT_NEXT_RUN
+        else formatting.timestamp(schedule.next_slot)
+    )
     facts = [
         (gettext("timing"), shown_timing(timing_of(schedule))),
         (gettext("next run"), next_run),

@@ -31,8 +31,8 @@ from django_pgbus.admin.schedules.forms import (
     why_not_editable,
 )
 from django_pgbus.admin.schedules.states import (
-    DISABLED_STATES,
     STATE,
+    STATES_WITHOUT_NEXT_RUN,
     JobLinks,
     SourceFilter,
     StateFilter,
@@ -48,8 +48,7 @@ from django_pgbus.reporting.formatting import path_html
 from django_pgbus.schedules import operations, store
 from django_pgbus.schedules.models import Schedule
 
-# The form's fields that are passed to `schedule()` under the same names.
-OPTIONS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
+SCHEDULE_ARGUMENTS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
 
 
 class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
@@ -66,7 +65,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     sortable_by = ("name_and_task", "next_run")
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        """Return the schedules, each with its `state`."""
+        """Compute the state in SQL, so that the list can filter by it."""
         schedules: QuerySet[Any] = super().get_queryset(request).annotate(state=STATE)
         return schedules
 
@@ -102,14 +101,13 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
         return self._view_of_schedule(request, object_id, EDIT_PERMISSIONS, form_view)
 
     def named_action_view(self, request: HttpRequest, name: str, object_id: str) -> HttpResponse:
-        """Show or carry out the action of this name."""
+        """Serve ID/pause/, ID/resume/, ID/run/ and ID/delete/."""
         action = next(action for action in ACTIONS if action.name == name)
         return self._view_of_schedule(request, object_id, action.permissions, partial(_action_view, action=action))
 
     def _view_of_schedule(
         self, request: HttpRequest, object_id: str, permissions: tuple[str, ...], view: Callable[..., HttpResponse]
     ) -> HttpResponse:
-        """Check the permission and the method, and call `view` with the schedule."""
         if not self.has_all(request, *permissions):
             raise PermissionDenied
         if request.method not in METHODS:
@@ -127,7 +125,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
 
     @admin.display(description=_("Actions"))
     def run_now(self, obj: Any) -> SafeString:
-        """Return the button that runs the schedule."""
+        """Link to the confirmation page, so that one click runs nothing yet."""
         return format_html('<a class="button" href="{}">{}</a>', self.url("run", obj.pk), RUN.label)
 
     def get_search_results(
@@ -162,13 +160,13 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return the schedule's state as a coloured label."""
+        """Show the annotation from get_queryset() as a coloured label."""
         return shown_state(obj.state)
 
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
-        """Return the time of the next run, unless the schedule is paused or removed."""
-        return formatting.EMPTY_VALUE if obj.state in DISABLED_STATES else formatting.timestamp(obj.next_slot)
+        """Show a dash for a paused or removed schedule, which will not run at its stored `next_slot`."""
+        return formatting.EMPTY_VALUE if obj.state in STATES_WITHOUT_NEXT_RUN else formatting.timestamp(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
@@ -239,7 +237,7 @@ def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
         if form.schedule is not None and (stored is None or stored.definition != store.definition_of(form.schedule)):
             raise InvalidSchedule(gettext("The schedule was changed or deleted in the meantime. Reload the page."))
 
-        options = {option: form.cleaned_data[option] for option in OPTIONS}
+        options = {option: form.cleaned_data[option] for option in SCHEDULE_ARGUMENTS}
         created = operations.schedule(name, form.load_task(), **options).created
         # Another transaction has just added a schedule with this name. Raising rolls back our overwrite of it.
         if is_adding and not created:

@@ -29,7 +29,7 @@ from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.stats import LATE_AFTER
 
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
-DISABLED_STATES: Final = {"paused", "removed"}  # A schedule in these states has no next run.
+STATES_WITHOUT_NEXT_RUN: Final = {"paused", "removed"}
 
 _STORED_STATE: Final = RawSQL(sql.STATE, (), output_field=CharField())  # noqa: S611
 # The admin shows an active schedule as "late" if it is overdue. Now() is the database's clock.
@@ -37,7 +37,6 @@ STATE: Final = Case(
     When(Exact(_STORED_STATE, "active"), next_slot__lt=Now() - LATE_AFTER, then=Value("late")),
     default=_STORED_STATE,
 )
-# The label of each state, and the CSS class that colours it.
 STATES: Final = {
     "active": (pgettext_lazy("schedule", "active"), "ready"),
     "paused": (pgettext_lazy("schedule", "paused"), "waiting"),
@@ -49,9 +48,9 @@ SOURCES: Final = {"code": _("Declared in code"), "runtime": _("Created at run ti
 
 
 def shown_state(state: str) -> SafeString:
-    """Return a state's label with its colour."""
-    label, kind = STATES[state]
-    return format_html('<span class="pgbus-state pgbus-{}">{}</span>', kind, label)
+    """Return the coloured label that the list, a schedule's page and "Next 24 hours" share."""
+    label, css_class = STATES[state]
+    return format_html('<span class="pgbus-state pgbus-{}">{}</span>', css_class, label)
 
 
 class StateFilter(ChoiceFilter):
@@ -61,8 +60,8 @@ class StateFilter(ChoiceFilter):
     parameter_name = "state"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return every state."""
-        return [(state, capfirst(label)) for state, (label, _kind) in STATES.items()]
+        """Offer the values of `?state=`."""
+        return [(state, capfirst(label)) for state, (label, _css_class) in STATES.items()]
 
 
 class SourceFilter(ChoiceFilter):
@@ -72,11 +71,11 @@ class SourceFilter(ChoiceFilter):
     parameter_name = "source"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return both sources."""
+        """Offer the values of `?source=`."""
         return list(SOURCES.items())
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the schedules from this source."""
+        """Filter the list. An unknown value from an edited URL matches nothing."""
         if value == "code":
             return queryset.filter(declared_by__isnull=False)
         if value == "runtime":
@@ -92,7 +91,6 @@ SKIP_REASONS: Final = {
     "not_unique": _("Another job held the uniqueness key."),
     "concurrency_limit": _("The concurrency limit was reached."),
 }
-# The label of each state of a job, and the CSS class that colours it.
 JOB_STATES: Final = {
     "ready": (singular_lazy("ready"), "running"),
     "running": (singular_lazy("running"), "running"),
@@ -123,9 +121,9 @@ class JobLinks:
         if state is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
         link = formatting.link(self._admin.link(self._request, TABLES[state], "change", id), name)
-        label, kind = JOB_STATES[state]
+        label, css_class = JOB_STATES[state]
         return format_html(
-            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', kind, label, link
+            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', css_class, label, link
         )
 
 

@@ -25,7 +25,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.timing import EPOCH, Timing
 
-MAX_LISTED: Final = 6  # The most times of day, or days of the month, that a description lists.
+MAX_LISTED_TIMES_OR_DAYS: Final = 6
 MINUTES_PER_DAY: Final = 24 * 60
 DAYS_PER_WEEK: Final = 7
 MAX_DAYS_PER_MONTH: Final = 31
@@ -61,8 +61,8 @@ def describe(timing: Timing) -> str:
         cron = CronSim(timing.cron or "", EPOCH)
     except CronSimError:  # The stored cron expression is invalid, as after a manual edit.
         return ""
-    times = sorted(hour * 60 + minute for hour in cron.hours for minute in cron.minutes)  # in minutes since midnight
-    time_phrase = _time_phrase(times)
+    minutes_of_day = sorted(hour * 60 + minute for hour in cron.hours for minute in cron.minutes)
+    time_phrase = _time_phrase(minutes_of_day)
     day_phrase = _day_phrase(cron)
     if time_phrase is None or day_phrase is None:
         return ""
@@ -70,7 +70,7 @@ def describe(timing: Timing) -> str:
     phrases = [time_phrase]
     if day_phrase:
         phrases.append(day_phrase)
-    elif not _repeats_all_day(times):  # "Every 5 minutes" needs no "every day".
+    elif not _repeats_all_day(minutes_of_day):  # "Every 5 minutes" needs no "every day".
         phrases.append(gettext("every day"))
     if len(cron.months) < len(MONTHS):
         months = _joined(MONTHS[month] for month in sorted(cron.months))
@@ -95,25 +95,25 @@ def _constant_step(numbers: list[int]) -> int | None:
     return steps.pop() if len(steps) == 1 else None
 
 
-def _repeats_all_day(times: list[int]) -> bool:
+def _repeats_all_day(minutes_of_day: list[int]) -> bool:
     """Return whether the times are too many to list, and evenly spaced from one midnight to the next."""
-    if len(times) <= MAX_LISTED or times[0] != 0:
+    if len(minutes_of_day) <= MAX_LISTED_TIMES_OR_DAYS or minutes_of_day[0] != 0:
         return False
-    step = _constant_step(times)
-    return step is not None and step * len(times) == MINUTES_PER_DAY
+    step = _constant_step(minutes_of_day)
+    return step is not None and step * len(minutes_of_day) == MINUTES_PER_DAY
 
 
-def _time_phrase(times: list[int]) -> str | None:
+def _time_phrase(minutes_of_day: list[int]) -> str | None:
     """Return the times of day in words, or None if they are too many to list and not evenly spaced."""
-    if len(times) <= MAX_LISTED:
-        return gettext("At %(times)s") % {"times": _joined(map(_clock, times))}
-    step = _constant_step(times)
+    if len(minutes_of_day) <= MAX_LISTED_TIMES_OR_DAYS:
+        return gettext("At %(times)s") % {"times": _joined(map(_clock, minutes_of_day))}
+    step = _constant_step(minutes_of_day)
     if step is None:
         return None
     interval = _interval_phrase(timedelta(minutes=step))
-    if _repeats_all_day(times):
+    if _repeats_all_day(minutes_of_day):
         return interval
-    params = {"interval": interval, "first": _clock(times[0]), "last": _clock(times[-1])}
+    params = {"interval": interval, "first": _clock(minutes_of_day[0]), "last": _clock(minutes_of_day[-1])}
     return gettext("%(interval)s from %(first)s to %(last)s") % params
 
 
@@ -122,27 +122,25 @@ def _day_phrase(cron: Any) -> str | None:
     if not all(isinstance(value, int) and value >= 0 for value in (*cron.days, *cron.weekdays)):
         return None  # The expression uses L (last), LW (last weekday) or # (nth weekday).
     days = sorted(cron.days)
-    weekdays = sorted(
-        {(value - 1) % DAYS_PER_WEEK for value in cron.weekdays}
-    )  # Cron counts from Sunday, Django from Monday.
+    # Cron counts from Sunday, Django from Monday.
+    weekdays = sorted({(value - 1) % DAYS_PER_WEEK for value in cron.weekdays})
     has_all_days = len(days) == MAX_DAYS_PER_MONTH
     has_all_weekdays = len(weekdays) == DAYS_PER_WEEK
 
-    # As in Debian's cron, a date must match both the day-of-month and the weekday field if one of them starts with a star.
-    # Otherwise either field is enough.
-    must_match_both = cron.day_and
-    is_every_day = (has_all_days and has_all_weekdays) if must_match_both else (has_all_days or has_all_weekdays)
+    # As in Debian's cron, a date must match both the day-of-month and the weekday field if one of them starts with a star
+    # (`day_and`). Otherwise either field is enough.
+    is_every_day = (has_all_days and has_all_weekdays) if cron.day_and else (has_all_days or has_all_weekdays)
     if is_every_day:
         return ""
     if has_all_days:
         return _weekday_phrase(weekdays)
-    if len(days) > MAX_LISTED:
+    if len(days) > MAX_LISTED_TIMES_OR_DAYS:
         return None
     text = ngettext("on day %(days)s of the month", "on days %(days)s of the month", len(days))
     phrase = text % {"days": _joined(days)}
     if has_all_weekdays:
         return phrase
-    if must_match_both:  # As in "0 0 */10 * MON": only those of the days that are Mondays.
+    if cron.day_and:  # As in "0 0 */10 * MON": only those of the days that are Mondays.
         return None
     return gettext("%(days)s and also %(weekdays)s") % {"days": phrase, "weekdays": _weekday_phrase(weekdays)}
 

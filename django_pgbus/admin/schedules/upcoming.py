@@ -25,8 +25,8 @@ from django_pgbus.schedules.timing import Timing
 
 WINDOW: Final = timedelta(hours=24)
 PREVIEWED_SLOTS: Final = 5
-# The most upcoming runs that are counted for one cron expression. Counting means iterating over them.
-MAX_COUNTED: Final = 100
+# The runs of a cron expression can be counted only by iterating over them.
+MAX_COUNTED_RUNS: Final = 100
 
 
 def next_slots(timing: Timing, now: datetime, limit: int = PREVIEWED_SLOTS) -> list[datetime]:
@@ -81,10 +81,10 @@ def _count_runs(schedule: Schedule, now: datetime) -> str:
 
     timing = timing_of(schedule)
     end = now + WINDOW
-    slots = list(takewhile(lambda slot: slot <= end, next_slots(timing, now, MAX_COUNTED + 1)))
-    if len(slots) <= MAX_COUNTED:
+    slots = list(takewhile(lambda slot: slot <= end, next_slots(timing, now, MAX_COUNTED_RUNS + 1)))
+    if len(slots) <= MAX_COUNTED_RUNS:
         return formatting.number(overdue_runs + len(slots))
     if timing.every is not None:  # The runs of an interval can be computed instead of counted.
         future_runs = 1 + (end - slots[0]) // timing.every
         return formatting.number(overdue_runs + future_runs)
-    return f"{formatting.number(MAX_COUNTED)}+"
+    return f"{formatting.number(MAX_COUNTED_RUNS)}+"

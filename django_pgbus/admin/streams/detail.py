@@ -68,7 +68,7 @@ def stream_context(
         "cards": _cards(stream, retrying_by_group),
         "groups": {
             "rows": group_rows,
-            "decides": any(row["decisions"] for row in group_rows),  # whether the table needs a column for buttons
+            "decides": any(row["decisions"] for row in group_rows),  # Otherwise the template omits the column.
             "most": formatting.number(len(group_rows)) if stream.more_groups else "",
         },
         "chosen": formatting.printable(selected_group.name) if selected_group else "",
@@ -80,11 +80,10 @@ def stream_context(
 
 
 def _may_read_entries(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState) -> bool:
-    return stream.has_log and admin.has_all(request, entries.READ)
+    return stream.has_log and admin.has_all(request, entries.VIEW_PERMISSION)
 
 
 def _cards(stream: StreamState, retrying_by_group: Mapping[int, Count]) -> list[dict[str, Any]]:
-    """Return a stream's summary cards: newest position, entries kept, size, backlog, retries and dead letters."""
     oldest = stream.oldest_seconds
     longest_wait = stream.longest_wait
     partitions_text = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)

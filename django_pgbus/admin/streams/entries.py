@@ -24,7 +24,7 @@ from django_pgbus.streams.browsing import StoredEntry
 from django_pgbus.streams.stats import StreamState
 from django_pgbus.tasks.masking import MASK, masked_by_key
 
-READ: Final = "pgbus.view_stream_entries"
+VIEW_PERMISSION: Final = "pgbus.view_stream_entries"
 PAGE_ENTRIES: Final = 50
 MAX_LOADED_BYTES: Final = 4 * 1024 * 1024  # A payload must be loaded whole to be masked, and SQL can append any size.
 

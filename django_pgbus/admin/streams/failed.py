@@ -43,9 +43,8 @@ from django_pgbus.tasks.masking import MASK
 
 MAX_KEY_LENGTH: Final = 80
 FAILED_PER_PAGE: Final = 20
-MAX_ERRORS_NAMED: Final = 10  # besides those of the entries on the page
-WAITING_PREVIEWED: Final = 3  # The waiting entries that follow the failed ones. The rest begin a new page.
-# The colour and label of each stored status.
+MAX_LINKS_TO_OTHER_ERRORS: Final = 10
+MAX_WAITING_AFTER_FAILED: Final = 3
 ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "dead": (StatusKind.LOST, singular_lazy("dead letter")),
     "running": (StatusKind.RUNNING, singular_lazy("running")),
@@ -89,7 +88,7 @@ def _page_size(failed_entries: Sequence[ListedEntry], start: PageStart) -> int:
     if start.section == Section.WAITING:
         return FAILED_PER_PAGE
     failures = sum(entry.section != Section.WAITING for entry in failed_entries)
-    return min(FAILED_PER_PAGE, failures + WAITING_PREVIEWED)
+    return min(FAILED_PER_PAGE, failures + MAX_WAITING_AFTER_FAILED)
 
 
 # --- The table ----------------------------------------------------------------------------------------------
@@ -179,7 +178,7 @@ def _rows_by_error(
     # An error whose dead letters are all on other pages gets a link to them, so that a frequent error cannot hide it.
     headings: list[dict[str, Any]] = []
     on_other_pages = [exception for exception in dead_by_exception if (Section.DEAD, exception) not in rows_by_heading]
-    for exception in on_other_pages[:MAX_ERRORS_NAMED]:
+    for exception in on_other_pages[:MAX_LINKS_TO_OTHER_ERRORS]:
         dead = dead_by_exception[exception]
         url = list_url(selected_group, Section.DEAD, dead.position)
         headings.append({"title": _heading(Section.DEAD, exception, dead.number), "url": url, "rows": []})
@@ -253,8 +252,8 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, 
     }
 
 
-def _summary(entry: FailedEntrySummary, waiting_behind: Count | None) -> dict[str, Any]:
-    """Return what the table and the entry's page both show. `waiting_behind` counts the later entries with its key."""
+def _summary(entry: FailedEntrySummary, later_with_same_key: Count | None) -> dict[str, Any]:
+    """Return what the table and the entry's page both show."""
     kind, state = ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
     if entry.snoozed:
         state = pgettext("stream entry", "snoozed")
@@ -264,7 +263,7 @@ def _summary(entry: FailedEntrySummary, waiting_behind: Count | None) -> dict[st
         "kind": kind.value,
         "state": state,
         "when": _time_note(entry),
-        "behind": formatting.count(waiting_behind) if waiting_behind else "",
+        "behind": formatting.count(later_with_same_key) if later_with_same_key else "",
         "position": formatting.number(entry.position),
         "attempts": formatting.number(entry.attempts),
     }
