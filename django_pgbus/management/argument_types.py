@@ -93,7 +93,7 @@ def _is_ipv6(host: str) -> bool:
 
 
 def name(text: str) -> str:
-    """Validate and return a worker name."""
+    """Parse --name, which the admin shows on its Workers page."""
     if not 0 < len(text) <= MAX_NAME_LENGTH or not text.isprintable():
         raise ArgumentTypeError(
             f"Expected a name of 1 to 63 printable characters, got {text!r} ({len(text)} characters)."

@@ -32,8 +32,7 @@ IGNORED_SWITCHES: Final = (
     "-q --quiet",
 )
 IGNORED_WITH_VALUE: Final = ("-O --optimization", "--prefetch-multiplier", "--heartbeat-interval", "-S --statedb")
-# The options that are refused, each with what to do instead.
-REPLACEMENTS: Final = {
+ADVICE_BY_REFUSED_OPTION: Final = {
     "-A --app": "Set PGBUS['CELERY_APP'].",
     "-b --broker": "Set CELERY_BROKER_URL = 'pgbus://'.",
     "--result-backend": "Set CELERY_RESULT_BACKEND.",
@@ -61,24 +60,23 @@ REPLACEMENTS: Final = {
 
 
 class WorkerParser(CommandParser):
-    """Parses the options of the parser `own`, and then those of `celery worker`."""
+    """Parses the options of `runworker`, and then those of `celery worker`."""
 
-    def __init__(self, own: CommandParser) -> None:
+    def __init__(self, runworker_parser: CommandParser) -> None:
         super().__init__(
-            parents=[own],
+            parents=[runworker_parser],
             add_help=False,
-            prog=own.prog,
-            description=own.description,
-            formatter_class=own.formatter_class,
-            called_from_command_line=own.called_from_command_line,
+            prog=runworker_parser.prog,
+            description=runworker_parser.description,
+            formatter_class=runworker_parser.formatter_class,
+            called_from_command_line=runworker_parser.called_from_command_line,
         )
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """
         Return the options and the unknown arguments. Report all refused options in one error.
 
-        The options gain `is_from_celery`, which is true if the command line looks like one for `celery worker`, and
-        `ignored`, which lists the options without effect.
+        The options gain `is_from_celery` and `ignored`, from which `log_differences()` warns once logging is set up.
         """
         options, other_arguments = super().parse_known_args(args, namespace)
         celery_parser = self._celery_parser()
@@ -122,7 +120,8 @@ class WorkerParser(CommandParser):
             add(*spellings.split(), dest=spellings, action="store_true")
         for spellings in IGNORED_WITH_VALUE:
             add(*spellings.split(), dest=spellings)
-        for spellings in REPLACEMENTS:  # Accept these with or without a value, so that the error can name them.
+        # Accept these with or without a value, so that the error can name them.
+        for spellings in ADVICE_BY_REFUSED_OPTION:
             add(*spellings.split(), dest=spellings, nargs="?", const=True)
         return parser
 
@@ -130,7 +129,7 @@ class WorkerParser(CommandParser):
 def _problems(options: Namespace, celery_values: dict[str, Any]) -> list[str]:
     """Return a message for each of Celery's options that is refused, or conflicts with one of ours."""
     problems = []
-    for spellings, advice in REPLACEMENTS.items():
+    for spellings, advice in ADVICE_BY_REFUSED_OPTION.items():
         if spellings in celery_values:
             problems.append(f"{_label(spellings)} is not supported. {advice}")
     # Both commands have --events. For Celery it means to send monitoring events.

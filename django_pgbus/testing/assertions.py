@@ -113,7 +113,7 @@ def _describe_waiting_jobs() -> str:
         for row in sql.WAITING_HANDLERS.rows(limit=MAX_LISTED)
     ]
     jobs = [_format_job(result) for result in enqueued()]
-    return listed("Waiting:", jobs, empty="No jobs are waiting.", notes=handlers)
+    return listed("Waiting:", jobs, if_empty="No jobs are waiting.", notes=handlers)
 
 
 def _format_job(result: AnyTaskResult) -> str:

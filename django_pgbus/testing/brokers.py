@@ -163,7 +163,7 @@ areceive_message = sync_to_async(receive_message, thread_sensitive=True)
 
 def _describe_waiting_jobs() -> str:
     lines = [f"{job.task} for {job.database!r}" for job in enqueued_remotely()]
-    return listed("Waiting:", lines, empty="No remote jobs are waiting.")
+    return listed("Waiting:", lines, if_empty="No remote jobs are waiting.")
 
 
 def _remote_brokers() -> list[str]:

@@ -27,7 +27,7 @@ from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, waking
 
 RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
-MAX_BATCHES: Final = 1000  # the most unfinished batches that are checked before each claim
+MAX_BATCHES_CHECKED_PER_CLAIM: Final = 1000
 # The waits of one circuit breaker that a call skips. A failed probe uses no attempt, so nothing else would end the probes.
 MAX_BREAKER_WAITS: Final = 20
 
@@ -66,13 +66,13 @@ def _claim_ready(queue_group: QueueGroupSpec, worker: uuid.UUID) -> Delivery | N
 
 def _do_work_of_commit_hooks() -> None:
     """Cancel orphaned children, finish batches, and queue the jobs that can continue. A TestCase never commits."""
-    batch_ids = counts.unfinished(0, MAX_BATCHES)
+    batch_ids = counts.unfinished(0, MAX_BATCHES_CHECKED_PER_CLAIM)
     if batch_ids:
         hooks.cancel_children(children.discarded_parents(batch_ids))
         finish.finish_batches(batch_ids)
 
-    waking.wake_missed()  # workflows whose wait is over
-    compensations.Unsettled().sweep()
+    waking.wake_missed()
+    compensations.Unsettled().sweep()  # A cancelled workflow may still have on_cancel() jobs to enqueue.
 
     # Promote the parked jobs whose concurrency slot or uniqueness key is free.
     awaited_keys = {(row.waits_for, row.key) for row in sql.AWAITED_KEYS.rows()}
@@ -97,7 +97,7 @@ def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker
     if not keys:
         return []
 
-    # A head is a key's first parked job in one queue. The backlog compares the due heads with the ready jobs.
+    # A head is a key's first parked job in one queue. The backlog offers only heads that are due, so mark them as due now.
     soon = time.monotonic() + RATE_AHEAD_SECONDS
     backlog = Backlog(queue_group.rank)
     heads_by_key = pacing.heads(keys)
@@ -107,6 +107,7 @@ def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker
     backlog.update(due_heads_by_key)
     first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
 
+    # Each head comes with the id of its level's first ready job, which the claim must not overtake.
     for head, first_ready_id in backlog.choose(len(keys), first_ready_ids, paused_queues=()).items():
         lease = get_settings().VISIBILITY_TIMEOUT
         deliveries = pacing.claim_waiting({head: first_ready_id}, 1, worker, lease, extra_seconds=RATE_AHEAD_SECONDS)
@@ -124,7 +125,7 @@ def _queues_with_delayed_jobs(queue_group: QueueGroupSpec) -> list[str]:
 
 
 def paused_queues() -> set[str]:
-    """Return the names of the queues that are paused now."""
+    """Return the queues whose jobs the helpers must leave alone, as a worker would."""
     return {row.queue for row in sql.PAUSED.rows()}
 
 
@@ -136,17 +137,19 @@ def skip_rate_waits() -> bool:
 def skip_next_delay(
     queues: list[str],
     skipped_breaker_waits: Counter[str],
-    job_ids: list[int] | None = None,
-    time_out: list[str] | None = None,
+    only_job_ids: list[int] | None = None,
+    steps_to_time_out: list[str] | None = None,
 ) -> bool:
     """
     Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
 
-    `job_ids` restricts the jobs, and `time_out` the names of the workflow steps that may time out. None allows all.
-    `skipped_breaker_waits` has a count for each circuit breaker's key, and is updated.
+    None allows all jobs, or all workflow steps. The caller passes the same counter each time, so that a circuit breaker
+    that never closes cannot keep the test running.
     """
     exhausted_breakers = [key for key, count in skipped_breaker_waits.items() if count >= MAX_BREAKER_WAITS]
-    job = sql.NEXT_DUE.row(queues=queues, ids=job_ids, time_out=time_out, except_breakers=exhausted_breakers)
+    job = sql.NEXT_DUE.row(
+        queues=queues, ids=only_job_ids, time_out=steps_to_time_out, except_breakers=exhausted_breakers
+    )
     if job is None:
         return False
     if job.breaker is not None:
@@ -154,5 +157,5 @@ def skip_next_delay(
 
     make_due = sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE
     make_due.count(id=job.id)
-    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=time_out)
+    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=steps_to_time_out)
     return True

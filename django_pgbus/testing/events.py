@@ -190,10 +190,9 @@ aassert_not_published = sync_to_async(assert_not_published, thread_sensitive=Tru
 
 
 def _describe_published() -> str:
-    """List the published events for a failure message."""
     unrouted = [
         f"{row.topic}: {times_of(row.events)}, without subscribers, so the payload was not stored"
         for row in sql.UNROUTED.rows()
     ]
     lines = [f"{event.topic}: {event.payload!r}" for event in published()]
-    return listed("Published:", lines, empty="Nothing was published.", notes=unrouted)
+    return listed("Published:", lines, if_empty="Nothing was published.", notes=unrouted)

@@ -28,14 +28,14 @@ def times_of(count: int) -> str:
     return {0: "not at all", 1: "once", 2: "twice"}.get(count, f"{count} times")
 
 
-def listed(heading: str, lines: Sequence[str], empty: str, notes: Sequence[str] = ()) -> str:
-    """Return the first lines and all the notes as an indented list, or the sentence `empty` if there are none."""
+def listed(heading: str, lines: Sequence[str], if_empty: str, notes: Sequence[str] = ()) -> str:
+    """Return the end of a failure message. It begins with a newline or a space, because it follows a sentence."""
     items = list(lines[:MAX_LISTED])
     if len(lines) > MAX_LISTED:
         items.append(f"and {len(lines) - MAX_LISTED} more")
     items += notes
     if not items:
-        return f" {empty}"
+        return f" {if_empty}"
     return "".join(f"\n    {line}" for line in [heading, *items])
 
 

@@ -34,8 +34,7 @@ from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.testing import sql
 from django_pgbus.testing.savepoints import call_in_savepoints
 
-# How long to wait before checking again whether another consumer has released the ordering keys that the entries need.
-KEY_POLL_SECONDS: Final = 0.02
+ORDERING_KEY_POLL_SECONDS: Final = 0.02
 # Stop after this many attempts to claim entries have made no progress. One attempt finds a gap in the stream's positions,
 # and a second proves that no open transaction can still fill it.
 MAX_IDLE_CLAIMS: Final = 2
@@ -52,8 +51,8 @@ class InlineGroup:
     limit: int
     raise_failures: bool
 
-    handled_count: int = 0  # the entries that have succeeded
-    passed_count: int = 0  # the entries that were passed to the handler, including failures and repeats
+    succeeded_count: int = 0
+    passed_count: int = 0  # An entry counts each time the handler gets it, so `limit` also ends endless retries.
     fence: Fence = field(default_factory=Fence)
     key_failure_review: keys.FailureReview = field(default_factory=keys.FailureReview)
 
@@ -75,7 +74,7 @@ class InlineGroup:
         while idle_claims < MAX_IDLE_CLAIMS:
             has_progressed = take_step()
             idle_claims = 0 if has_progressed else idle_claims + 1
-        groups.roll_forward([self.group.id])  # Advance the committed position over the finished entries.
+        groups.roll_forward([self.group.id])  # A test has no stream loop to move the committed position.
         return self.passed_count - passed_before
 
     # --- claiming -----------------------------------------------------------------------------------------
@@ -92,7 +91,7 @@ class InlineGroup:
             return True
 
         self.has_stored_backoff = state.backoff_in is not None
-        if self.has_stored_backoff and state.backoff_in > 0:  # the seconds until the group may try again
+        if self.has_stored_backoff and state.backoff_in > 0:
             if not self.include_delayed:
                 return False
             sql.MAKE_GROUP_DUE.count(group=self.group.id)
@@ -201,7 +200,7 @@ class InlineGroup:
         self._conclude(retry, outcome, len(retry.ids_by_position))
 
     def _conclude(self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> None:
-        """Update the group's backoff, send the signals and count the entries. Then raise what the test must see."""
+        """Do what a worker does after a handler's call, and then raise what the test must see."""
         if outcome.entries and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
             backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
         if outcome.backoff is not None:
@@ -211,7 +210,7 @@ class InlineGroup:
         if not held.is_single:  # `handle_retry()` sends the signals of a single retry entry.
             handling.send_failure_signals(StreamLoop, self.consumer, outcome.failures)
 
-        self.handled_count += outcome.entries
+        self.succeeded_count += outcome.entries
         self._count_towards_limit(_passed_count(held, outcome, claimed_count))
         self._raise_first_failure(outcome)
 
@@ -225,7 +224,7 @@ class InlineGroup:
             )
 
     def _raise_first_failure(self, outcome: handling.RangeOutcome) -> None:
-        """Raise the handler's exception if `raise_failures` is set. A KeyboardInterrupt is always raised."""
+        """Raise what the worker's code has caught. Ctrl-C must stop the test even without `raise_failures`."""
         if self.keyboard_interrupt is not None:
             raise self.keyboard_interrupt
         failures = [failure for failure in outcome.failures if failure.attempts]  # The others were only postponed.
@@ -270,7 +269,7 @@ class InlineGroup:
         with transaction.atomic(using=database()):
             step = routing.route_in_transaction(counting_consumer, self.group, self.fence, system=system_id)
 
-        self.handled_count += router.entry_count - router.skipped_count
+        self.succeeded_count += router.entry_count - router.skipped_count
         self._count_towards_limit(router.entry_count)
         if step is None:  # The group is paused, or its state has changed since the probe.
             return False
@@ -283,13 +282,12 @@ class _CountingRouter:
 
     route_to: Any
     entry_count: int = 0
-    skipped_count: int = 0  # the entries for which the function returned None, and which get no job
+    skipped_count: int = 0
 
     def route(self, entry: Entry) -> Any:
-        """Return the entry's queue."""
-        self.entry_count += (
-            1  # Count it first: if the function raises, the entry is still routed, to the fallback queue.
-        )
+        """Return the entry's queue, or None if the entry is to get no job."""
+        # Count it first: if the function raises, the entry is still routed, to the fallback queue.
+        self.entry_count += 1
         queue = self.route_to if isinstance(self.route_to, str) else self.route_to(entry)
         if queue is None:
             self.skipped_count += 1
@@ -320,7 +318,7 @@ class _InlineControl:
 
     def wait(self) -> bool:
         """Sleep briefly while another consumer holds the ordering keys that these entries need."""
-        time.sleep(KEY_POLL_SECONDS)
+        time.sleep(ORDERING_KEY_POLL_SECONDS)
         return True
 
     def clean_up(self) -> None:
@@ -333,7 +331,7 @@ class _InlineControl:
         """Return a context manager that does nothing, because timeouts are not enforced in tests."""
         return nullcontext()
 
-    awaited = limited  # the counterpart for async handlers
+    awaited = limited  # Async handlers have no timeout either.
 
     def call_attached(self, function: Callable[[], None]) -> None:
         """Call `function` directly, because consume_stream() has already provided the event loop."""

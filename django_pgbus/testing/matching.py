@@ -93,7 +93,6 @@ def _positional_names(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping
 
 
 def _by_parameter(names: Sequence[str], args: Sequence[Any]) -> dict[str | int, Any]:
-    """Key each positional argument by its parameter's name, or by its index if the names have run out."""
     return {names[index] if index < len(names) else index: value for index, value in enumerate(args)}
 
 
@@ -103,15 +102,15 @@ def as_received(value: Any, round_trip: Callable[[Any], Any]) -> Any:
     return _with_wildcards(received, value)
 
 
-def _without_wildcards(value: Any, ancestors: tuple[int, ...] = ()) -> Any:
-    """Return a copy with None for each `mock.ANY`, which cannot be encoded. `ancestors` has the ids of the containers."""
-    if id(value) in ancestors or len(ancestors) > MAX_DEPTH:
+def _without_wildcards(value: Any, container_ids: tuple[int, ...] = ()) -> Any:
+    """Return a copy with None for each `mock.ANY`, which cannot be encoded."""
+    if id(value) in container_ids or len(container_ids) > MAX_DEPTH:
         return value  # It contains itself or is nested too deeply, which encoding reports.
-    ancestors = (*ancestors, id(value))
+    container_ids = (*container_ids, id(value))
     if isinstance(value, Mapping):
-        return {key: _without_wildcards(inner, ancestors) for key, inner in value.items()}
+        return {key: _without_wildcards(inner, container_ids) for key, inner in value.items()}
     if isinstance(value, list | tuple):
-        return [_without_wildcards(inner, ancestors) for inner in value]
+        return [_without_wildcards(inner, container_ids) for inner in value]
     return None if value is ANY else value
 
 

@@ -92,7 +92,7 @@ def _mark_schedules_as_seen() -> None:
 
 def _schedules_by_marker() -> dict[str, ScheduleStats]:
     """
-    Return the schedules that can fire, keyed by the marker string that records that this test has seen them.
+    Return the schedules that can fire.
 
     A marker is "t", the id and the next run time. So a schedule whose timing has changed counts as not seen.
     """

@@ -72,7 +72,9 @@ async def arun_workflow(
     return result
 
 
-def _skip_next_wait(job_ids: list[int], time_out: list[str] | None, skipped_breaker_waits: Counter[str]) -> bool:
+def _skip_next_wait(
+    job_ids: list[int], steps_to_time_out: list[str] | None, skipped_breaker_waits: Counter[str]
+) -> bool:
     """End the earliest wait of these jobs and their children. Return False if time alone cannot end any."""
     paused = paused_queues()
     waiting_jobs = [job for job in sql.WAITING_FAMILY.rows(ids=job_ids) if job.queue not in paused]
@@ -83,7 +85,7 @@ def _skip_next_wait(job_ids: list[int], time_out: list[str] | None, skipped_brea
 
     queues = [job.queue for job in waiting_jobs]
     waiting_ids = [job.id for job in waiting_jobs]
-    return skip_next_delay(queues, skipped_breaker_waits, waiting_ids, time_out)
+    return skip_next_delay(queues, skipped_breaker_waits, waiting_ids, steps_to_time_out)
 
 
 def _check_steps_exist(names: list[str]) -> None:

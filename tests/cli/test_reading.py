@@ -152,14 +152,18 @@ def test_sensitive_values_are_masked():
 
 
 def test_a_table_fits_the_terminal_and_aligns_wide_characters():
-    lines = formatting.table(("~name", ">n", "unused"), [("日本語" * 20, 1, ""), ("e\u0301", 20, None)], columns=40)
+    lines = formatting.table(
+        ("~name", ">n", "unused"), [("日本語" * 20, 1, ""), ("e\u0301", 20, None)], screen_width=40
+    )
     assert {formatting.width(one) for one in lines} == {40}
 
 
 def test_watch_outlasts_an_outage_and_ends_with_ctrl_c():
-    report = status._read(None)
+    report = status._read_status(None)
     with (
-        mock.patch.object(status, "_read", side_effect=[report, OperationalError("down"), report, KeyboardInterrupt]),
+        mock.patch.object(
+            status, "_read_status", side_effect=[report, OperationalError("down"), report, KeyboardInterrupt]
+        ),
         mock.patch.object(status, "time"),
         mock.patch.object(status, "connections"),
     ):

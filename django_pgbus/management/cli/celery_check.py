@@ -18,10 +18,10 @@ from django_pgbus.reprs import first_few
 
 # Named by its path, because it imports Celery, and `features.py` does not find an app that is not installed yet.
 REPORT_FUNCTION: Final = "django_pgbus.contrib.celery.readiness.report"
-MAX_NAMES: Final = 20  # the most tasks, queues or places that the text names for one finding
+MAX_NAMES_PER_FINDING: Final = 20
 
 
-def _declare(parser: ArgumentParser) -> None:
+def _add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument(
         "-A",
         "--app",
@@ -72,14 +72,14 @@ def _render_findings(terminal: Terminal, title: str, findings: list[Document]) -
         terminal.line()
         terminal.block(f"{finding['id']}: {finding['message']}")
         if finding["names"]:
-            terminal.block(f"  Concerns: {first_few(finding['names'], MAX_NAMES)}")
+            terminal.block(f"  Concerns: {first_few(finding['names'], MAX_NAMES_PER_FINDING)}")
         terminal.block(f"  Hint: {finding['hint']}")
 
 
 CELERY_CHECK: Final = Subcommand(
     name="celery-check",
     help="Report what would differ if Celery's broker were pgbus. Changes nothing. Exits with 1 if not ready.",
-    declare=_declare,
+    add_arguments=_add_arguments,
     run=_run,
     uses_database=False,
 )

@@ -26,7 +26,7 @@ from django_pgbus.reprs import escaped as escaped
 
 CLEAR_SCREEN: Final = "\x1b[H\x1b[2J"
 CLEAR_LINE: Final = "\r\x1b[K"
-PROGRESS_LOG_SECONDS: Final = 2.0  # the interval between progress lines if stderr is not a terminal
+SECONDS_BETWEEN_PROGRESS_LINES: Final = 2.0
 
 
 class Terminal:
@@ -65,8 +65,8 @@ class Terminal:
         """
         headings = list(rows[0]) if rows else []
         cells = [list(row.values()) for row in rows]
-        columns = shutil.get_terminal_size().columns if self._stdout.isatty() else None
-        for line in formatting.table(headings, cells, columns=columns):
+        screen_width = shutil.get_terminal_size().columns if self._stdout.isatty() else None
+        for line in formatting.table(headings, cells, screen_width=screen_width):
             self.line(line)
 
     def clear(self) -> None:
@@ -86,12 +86,12 @@ class Terminal:
         if self._stderr.isatty():
             self._write(self._stderr, escaped(line))
             self._progress_shown = True
-        elif time.monotonic() - self._progress_logged_at >= PROGRESS_LOG_SECONDS:
+        elif time.monotonic() - self._progress_logged_at >= SECONDS_BETWEEN_PROGRESS_LINES:
             self._progress_logged_at = time.monotonic()
             self.note(line)
 
     def end_progress(self) -> None:
-        """Remove the progress line from the terminal."""
+        """Erase the progress line, which has no newline, so that the next output or the shell's prompt starts clean."""
         if self._progress_shown:
             self._progress_shown = False
             self._write(self._stderr, CLEAR_LINE)
@@ -105,7 +105,7 @@ class Terminal:
             raise CommandError("Not confirmed. Nothing was changed.")
 
     def _write(self, stream: OutputWrapper, output: str) -> None:
-        self.end_progress()  # The output would otherwise continue the progress line.
+        self.end_progress()
         encoding = getattr(stream, "encoding", None) or "utf-8"
         encodable_output = output.encode(encoding, "backslashreplace").decode(encoding)
         # `style_func=str` keeps Django from colouring everything on stderr as an error.
@@ -127,24 +127,24 @@ def _json_value(value: Any) -> Any:
 
 @contextmanager
 def reporting_progress(
-    terminal: Terminal, total: Count, what: str = "jobs", *, if_stopped: Callable[[], str] | None = None
+    terminal: Terminal, total: Count, noun: str = "jobs", *, note_if_stopped: Callable[[], str] | None = None
 ) -> Iterator[Callable[[int], None]]:
     """
     Yield a function to call with the number of jobs in each committed batch.
 
-    If the block is cut short, say how far it got. `if_stopped` returns a note to print instead of the usual one.
+    If the block is cut short, as by Ctrl-C, say how far it got.
     """
     done = 0
 
     def advance(number: int) -> None:
         nonlocal done
         done += number
-        terminal.progress(f"Processed {done:,} of {total} {what}.")
+        terminal.progress(f"Processed {done:,} of {total} {noun}.")
 
     try:
         yield advance
     except BaseException:
         # "At least", because the batch that was cut short may have committed.
-        note = f"Stopped after at least {done:,} of {total} {what}. Their changes are kept."
-        terminal.note(if_stopped() if if_stopped else note)
+        default_note = f"Stopped after at least {done:,} of {total} {noun}. Their changes are kept."
+        terminal.note(note_if_stopped() if note_if_stopped else default_note)
         raise

@@ -13,7 +13,7 @@ from django_pgbus.management.cli.options import parse_integer, read_text
 MAX_PRIORITY: Final = 100
 
 
-def _declare(parser: ArgumentParser) -> None:
+def _add_arguments(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("path", metavar="TASK", help="The dotted path of the task.")
     # Django reserves the destination `args`.
@@ -41,14 +41,14 @@ def _run(terminal: Terminal, options: Options) -> None:
 
 
 def _read_json_text(options: Options, name: str) -> object:
-    # An unset shell variable must not pass for a value that was left out.
     """Return an option that holds JSON, as it was given. The action's form parses it."""
+    # An unset shell variable must not pass for a value that was left out.
     if isinstance(options[name], str) and not options[name].strip():
         raise UsageError("Expected JSON, got an empty string.")
     return options[name]
 
 
-def _declare_send(parser: ArgumentParser) -> None:
+def _add_send_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("key", metavar="KEY", help="The key that the workflow passes to `receive()`.")
     parser.add_argument("value", metavar="JSON", nargs="?", help="The value of the message. Defaults to null.")
     parser.add_argument("--id", help="Send nothing if a message with this key and id was sent before.")
@@ -59,5 +59,7 @@ def _send(terminal: Terminal, options: Options) -> None:
     run_action(terminal, workflows.SEND, query)
 
 
-ENQUEUE: Final = Subcommand(name="enqueue", help="Enqueue one job.", declare=_declare, run=_run)
-SEND: Final = Subcommand(name="send", help="Send a message to a workflow.", declare=_declare_send, run=_send)
+ENQUEUE: Final = Subcommand(name="enqueue", help="Enqueue one job.", add_arguments=_add_arguments, run=_run)
+SEND: Final = Subcommand(
+    name="send", help="Send a message to a workflow.", add_arguments=_add_send_arguments, run=_send
+)

@@ -35,8 +35,8 @@ STATES: Final = ("dead", "delayed")
 DEFAULT_LIMIT: Final = 20
 
 
-def _declare(parser: ArgumentParser) -> None:
-    add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
+def _add_arguments(parser: ArgumentParser) -> None:
+    add_filters(parser, states=STATES, default_in_help="both; `delayed` means waiting for a retry", search=False)
     dead_entries.add_stream_option(parser, "failed entries")
     add_limit(parser, "groups", DEFAULT_LIMIT)
     add_scan_options(parser)
@@ -71,7 +71,7 @@ def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadlin
 
 
 def _list_jobs_and_entries(terminal: Terminal, options: Options, limit: int, deadline: float) -> None:
-    filter = read_filter(options, allowed=STATES)
+    filter = read_filter(options, allowed_states=STATES)
     job_scan = _scan_jobs(terminal, filter, read_text(options, "cursor"), deadline)
     open_breakers = breakers.failing(filter)
     stream_groups: Sequence[EntryGroup] = []
@@ -185,6 +185,6 @@ def _group_lines(group: Document) -> Iterator[str]:
 ERRORS: Final = Subcommand(
     name="errors",
     help="Group the failed jobs and stream entries by task, exception and failing line, largest group first.",
-    declare=_declare,
+    add_arguments=_add_arguments,
     run=_run,
 )

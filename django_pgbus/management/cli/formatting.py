@@ -56,39 +56,39 @@ def may_shorten(heading: str) -> str:
 
 @dataclass(slots=True, kw_only=True)
 class _Column:
-    texts: list[str]  # the heading, and then one for each row
+    heading_and_cells: list[str]
     width: int
     aligns_right: bool
     may_shorten: bool
 
     def padded(self, line_number: int) -> str:
-        text = clipped(self.texts[line_number], self.width)
+        text = clipped(self.heading_and_cells[line_number], self.width)
         padding = " " * (self.width - width(text))
         return padding + text if self.aligns_right else text + padding
 
 
-def table(headings: Sequence[str], rows: Sequence[Sequence[Any]], *, columns: int | None = None) -> list[str]:
-    """Return the lines of a table, without the columns that have no value. `columns` is the screen's width, if any."""
-    table_columns = []
+def table(headings: Sequence[str], rows: Sequence[Sequence[Any]], *, screen_width: int | None = None) -> list[str]:
+    """Return the lines of a table, without the columns that have no value."""
+    columns = []
     for index, heading in enumerate(headings):
         cells = ["" if row[index] is None else escaped(str(row[index])) for row in rows]
         if any(cells):
-            table_columns.append(_column(heading, cells))
-    if columns is not None:
-        _shorten_to_fit(table_columns, screen_width=columns)
+            columns.append(_column(heading, cells))
+    if screen_width is not None:
+        _shorten_to_fit(columns, screen_width=screen_width)
 
     lines = []
     for line_number in range(1 + len(rows)):
-        lines.append(GAP.join(column.padded(line_number) for column in table_columns).rstrip())
+        lines.append(GAP.join(column.padded(line_number) for column in columns).rstrip())
     return lines
 
 
 def _column(heading: str, cells: list[str]) -> _Column:
     title = heading.lstrip(ALIGN_RIGHT_MARK + MAY_SHORTEN_MARK).upper()
-    texts = [title, *cells]
+    heading_and_cells = [title, *cells]
     return _Column(
-        texts=texts,
-        width=max(map(width, texts)),
+        heading_and_cells=heading_and_cells,
+        width=max(map(width, heading_and_cells)),
         aligns_right=heading.startswith(ALIGN_RIGHT_MARK),
         may_shorten=heading.startswith(MAY_SHORTEN_MARK),
     )

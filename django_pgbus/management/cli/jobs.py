@@ -42,15 +42,15 @@ DELAYED: Final = ("delayed",)
 class _Scan:
     """The result of reading jobs page by page, newest first."""
 
-    jobs: list[ListedJob]  # those that match
-    scanned: int  # how many jobs were read
-    covered_to: datetime | None  # when the oldest of them was enqueued
-    cursor: str  # where to continue, or "" if no job is left
+    matching_jobs: list[ListedJob]
+    scanned_count: int
+    oldest_enqueued_at: datetime | None
+    cursor: str  # "" if no job is left
     has_reached_limit: bool
 
 
-def _declare(parser: ArgumentParser) -> None:
-    add_filters(parser, states=tuple(stats.STATES), default="all")
+def _add_arguments(parser: ArgumentParser) -> None:
+    add_filters(parser, states=tuple(stats.STATES), default_in_help="all")
     parser.add_argument("--soonest", action="store_true", help="List only delayed jobs, sorted by due time.")
     parser.add_argument("--workflows", action="store_true", help="Only jobs that have started a workflow step.")
     parser.add_argument("--csv", action="store_true", help="Print all matching jobs as CSV, with their last error.")
@@ -63,9 +63,9 @@ def _run(terminal: Terminal, options: Options) -> None:
     deadline = read_deadline(options)
     cursor = read_text(options, "cursor")
     soonest = options["soonest"]
-    filter = read_filter(options, allowed=DELAYED, default=DELAYED) if soonest else read_filter(options)
+    filter = read_filter(options, allowed_states=DELAYED, default_states=DELAYED) if soonest else read_filter(options)
     filter = replace(filter, kind="workflows" if options["workflows"] else "")
-    autodiscover(send_signal=False)  # The entries of a consumer whose module is not imported would be masked.
+    autodiscover(send_signal=False)  # A stream entry's arguments are masked unless its handler's module is imported.
 
     if options["csv"]:
         if terminal.as_json or soonest or cursor or options["limit"] != DEFAULT_LIMIT:
@@ -76,11 +76,12 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
 
     scan = _scan(terminal, filter, cursor=cursor, limit=limit, deadline=deadline, soonest=soonest)
-    snapshot = job_status.read_snapshot().with_waits(scan.jobs)  # what explains each job's status, such as pauses
+    # A job's status also depends on things outside its row, such as whether its queue is paused.
+    snapshot = job_status.read_snapshot().with_waits(scan.matching_jobs)
     document = {
-        "jobs": list(_job_documents(scan.jobs, snapshot)),
-        "scanned": scan.scanned,
-        "covered_to": scan.covered_to,
+        "jobs": list(_job_documents(scan.matching_jobs, snapshot)),
+        "scanned": scan.scanned_count,
+        "covered_to": scan.oldest_enqueued_at,
         "cursor": scan.cursor or None,
     }
     terminal.result(document, partial(_render, snapshot.pauses.now))
@@ -113,9 +114,9 @@ def _scan(terminal: Terminal, filter: JobFilter, *, cursor: str, limit: int, dea
         has_reached_limit = len(jobs) >= limit and not soonest
         if not cursor or has_reached_limit or time.monotonic() >= deadline:
             return _Scan(
-                jobs=jobs,
-                scanned=scanned,
-                covered_to=page.covered_to,
+                matching_jobs=jobs,
+                scanned_count=scanned,
+                oldest_enqueued_at=page.covered_to,
                 cursor=cursor,
                 has_reached_limit=has_reached_limit,
             )
@@ -126,10 +127,10 @@ def _explain_end_of_scan(terminal: Terminal, scan: _Scan, filter: JobFilter) -> 
     if scan.cursor and scan.has_reached_limit:
         terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={scan.cursor}")
     elif scan.cursor:
-        jobs_read = count_with_noun(scan.scanned, "job")
-        back_to = f", back to {timestamp(scan.covered_to)}" if scan.covered_to else ""
+        jobs_read = count_with_noun(scan.scanned_count, "job")
+        back_to = f", back to {timestamp(scan.oldest_enqueued_at)}" if scan.oldest_enqueued_at else ""
         terminal.note(f"Time ran out after {jobs_read}{back_to}. Continue with --cursor={scan.cursor}")
-    elif not scan.jobs:
+    elif not scan.matching_jobs:
         explain_no_match(terminal, filter)
 
 
@@ -171,7 +172,7 @@ def _render(now: datetime, terminal: Terminal, document: Document) -> None:
 
 
 def _table_row(job: Document, now: datetime) -> dict[str, object]:
-    when = job["due_at"] or job["since"] or job["enqueued_at"]  # `since` is when the job entered its state.
+    when = job["due_at"] or job["since"] or job["enqueued_at"]
     return {
         align_right("id"): job["id"],
         "status": job["status"],
@@ -183,4 +184,4 @@ def _table_row(job: Document, now: datetime) -> dict[str, object]:
     }
 
 
-JOBS: Final = Subcommand(name="jobs", help="List or search jobs, newest first.", declare=_declare, run=_run)
+JOBS: Final = Subcommand(name="jobs", help="List or search jobs, newest first.", add_arguments=_add_arguments, run=_run)

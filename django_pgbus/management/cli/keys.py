@@ -66,11 +66,11 @@ def _reference_to(key_or_reference: str) -> str:
     """Return a key in encrypted form, even if it is not sensitive. A search by its value would miss one that is."""
     key = secret_keys.resolve(key_or_reference)
     if len(key.encode()) > MAX_KEY_BYTES:
-        key = stored(key)  # A long key is stored as its hash.
+        key = stored(key)
     return secret_keys.reference(key, MASK)
 
 
-def _declare_release(parser: ArgumentParser) -> None:
+def _add_release_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
     parser.add_argument(
         "--kind", choices=("concurrency", "uniqueness"), help="Needed if keys of both kinds have this name."
@@ -84,11 +84,7 @@ def _declare_release(parser: ArgumentParser) -> None:
 
 
 def _choose_release(options: Options) -> tuple[Action, dict[str, str]]:
-    """
-    Return the action that `pgbus release` stands for with these options, and its query.
-
-    RELEASE frees the slots of a concurrency key, and DISCARD_LOCK frees a uniqueness key.
-    """
+    """Return the action that `pgbus release` stands for with these options, and its query."""
     reference = _read_reference(options)
     kind = options["kind"]
     if options["discard_parked"]:
@@ -104,7 +100,7 @@ def _choose_release(options: Options) -> tuple[Action, dict[str, str]]:
             return actions.RELEASE, {"key": reference}
         if actions.RELEASE.find({"key": reference}):
             raise UsageError("A concurrency key and a uniqueness key have this name. Choose one with --kind.")
-    # The action frees the key only if this job or batch still holds it. It refuses "None".
+    # The action frees the key only if this job or batch still holds it. Without a holder, it refuses the id "None".
     holder_id = uniqueness_key.message if uniqueness_key else None
     return actions.DISCARD_LOCK, {"key": reference, "job": str(holder_id)}
 
@@ -116,7 +112,7 @@ def _release(terminal: Terminal, options: Options) -> None:
         if target:  # Otherwise `run_action()` reports that there is nothing to release.
             _print_dry_run(terminal, action.ask(target))
             return
-    run_action(terminal, action, query, ask=not options["yes"])
+    run_action(terminal, action, query, needs_confirmation=not options["yes"])
 
 
 def _print_dry_run(terminal: Terminal, confirmation: Confirmation) -> None:
@@ -125,7 +121,7 @@ def _print_dry_run(terminal: Terminal, confirmation: Confirmation) -> None:
     terminal.result(document, lambda terminal, document: terminal.line(f"{text} Nothing was changed."))
 
 
-def _declare_limit(parser: ArgumentParser) -> None:
+def _add_limit_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("kind", choices=("concurrency", "rate"), help="The kind of limit.")
     parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
     parser.add_argument("to", metavar="LIMIT", help="A number, `pause` (the same as 0), or `restore`.")
@@ -135,20 +131,19 @@ def _declare_limit(parser: ArgumentParser) -> None:
 
 def _set_limit(terminal: Terminal, options: Options) -> None:
     text = str(options["to"]).strip().lower()
-    # `CHOICES` has the limit for each word: 0 for "pause", and None for "restore".
     limit = actions.CHOICES[text] if text in actions.CHOICES else parse_integer(text, "LIMIT", 0, MAX_TO)
     has_period = options["per"] is not None
     needs_period = options["kind"] == "rate" and bool(limit)
     if has_period != needs_period:
         raise UsageError("--per is required for a rate limit above 0, and is not allowed otherwise.")
 
-    # Unless "choice" is one of those words, the action's form reads the limit from the options "to" and "per".
+    # Unless "choice" is "pause" or "restore", the action's form reads the limit from the options "to" and "per".
     query = {**options, "key": _read_reference(options), "choice": "pause" if limit == 0 else text}
     run_action(terminal, actions.SET_LIMIT, query)
 
 
 def pause_key(terminal: Terminal, options: Options) -> None:
-    """Set the concurrency or rate limit of a key to 0."""
+    """Run `pgbus pause --key`, which sets the key's concurrency or rate limit to 0."""
     reference = _read_reference(options)
     kinds = [kind for kind in ("concurrency", "rate") if key_names.limited_key(kind, reference)]
     is_forced_and_unused = options["force"] and not kinds
@@ -161,19 +156,19 @@ def pause_key(terminal: Terminal, options: Options) -> None:
 
 
 def resume_key(terminal: Terminal, options: Options) -> None:
-    """End the pause of a key, and close its breaker."""
+    """Run `pgbus resume --key`, which ends the key's pause and closes its circuit breaker."""
     run_action(terminal, actions.RESUME, {"key": _read_reference(options)})
 
 
 RELEASE: Final = Subcommand(
     name="release",
     help="Free the slots of a concurrency key or a uniqueness key, or cancel a key's parked jobs.",
-    declare=_declare_release,
+    add_arguments=_add_release_arguments,
     run=_release,
 )
 LIMIT: Final = Subcommand(
     name="limit",
     help="Override, pause or restore the concurrency or rate limit of one key.",
-    declare=_declare_limit,
+    add_arguments=_add_limit_arguments,
     run=_set_limit,
 )

@@ -31,13 +31,13 @@ UNSTORABLE_CHARACTERS: Final = "[\x00\ud800-\udfff]"  # NUL and surrogates, whic
 T = TypeVar("T")
 
 
-def add_filters(parser: ArgumentParser, *, states: Sequence[str], default: str, search: bool = True) -> None:
-    """Add the filters of the admin's job list. `default` describes the states that apply without --state."""
+def add_filters(parser: ArgumentParser, *, states: Sequence[str], default_in_help: str, search: bool = True) -> None:
+    """Add the filters of the admin's job list."""
     add = parser.add_argument
     add(
         "--state",
         action="append",
-        help=f"Only jobs in these states, separated by commas: {', '.join(states)}. Defaults to {default}.",
+        help=f"Only jobs in these states, separated by commas: {', '.join(states)}. Defaults to {default_in_help}.",
     )
     add(
         "--task",
@@ -66,7 +66,7 @@ def add_confirmation(parser: ArgumentParser) -> None:
 
 
 def add_limit(parser: ArgumentParser, what: str, default: int) -> None:
-    """Add --limit."""
+    """Add --limit, whose value `read_limit()` checks."""
     parser.add_argument("--limit", metavar="N", default=default, help=f"The most {what} to list.")
 
 
@@ -100,13 +100,15 @@ def spelling_hint(filter: JobFilter) -> str:
 
 
 def has_filter(options: Options) -> bool:
-    """Return whether any filter was given."""
+    """Return whether any filter was given. An empty one counts, so that `read_text()` gets to refuse it."""
     return any(options[name] is not None for name in FILTERS)
 
 
-def read_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
-    """Return the filter that the options describe. --state accepts the `allowed` states, and overrides `default`."""
-    states = read_states(options, allowed) or tuple(default)
+def read_filter(
+    options: Options, *, allowed_states: Sequence[str] = tuple(STATES), default_states: Sequence[str] = ()
+) -> JobFilter:
+    """Return the filter that the options describe."""
+    states = read_states(options, allowed_states) or tuple(default_states)
     task = read_text(options, "task").strip()
     queue = read_text(options, "queue").strip()
     exception = read_text(options, "error").strip()
@@ -153,7 +155,7 @@ def read_text(options: Options, name: str) -> str:
 
 
 def parse_integer(value: Any, name: str, low: int, high: int) -> int:
-    """Return `value` as an integer from `low` to `high`."""
+    """Return `value` as an integer, or raise UsageError. Unlike `int()`, this refuses "1_000", " 5" and 1.5."""
     is_integer = re.fullmatch(r"-?[0-9]{1,19}", str(value))  # A bigint has at most 19 digits.
     if not is_integer or not low <= int(value) <= high:
         raise UsageError(f"{name} must be an integer from {low:,} to {high:,}, got {short_repr(value)}.")
@@ -161,7 +163,7 @@ def parse_integer(value: Any, name: str, low: int, high: int) -> int:
 
 
 def read_limit(options: Options) -> int:
-    """Return --limit."""
+    """Return --limit, which arrives as text from a shell and may be a number from `call_command()`."""
     return parse_integer(options["limit"], "--limit", 1, MAX_LIMIT)
 
 

@@ -18,10 +18,10 @@ from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats
 
 DEFAULT_LIMIT: Final = 100
-MAX_SORTED: Final = 10_000  # the most schedules that are read and sorted
+MAX_SCHEDULES_READ: Final = 10_000
 
 
-def _declare(parser: ArgumentParser) -> None:
+def _add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("name", nargs="?", metavar="NAME", help="Show only this schedule, with its recent runs.")
     parser.add_argument("--search", metavar="TEXT", help="Only schedules whose name contains this text.")
     add_limit(parser, "schedules", DEFAULT_LIMIT)
@@ -34,8 +34,9 @@ def _run(terminal: Terminal, options: Options) -> None:
         matches = _schedules_named(name)
     else:
         search_text = read_text(options, "search")
-        matches = stats.newest(name=search_text, limit=MAX_SORTED + 1)  # The one extra shows whether there are more.
-    schedules = sorted(matches[:MAX_SORTED], key=_next_to_run_first)[:limit]
+        # The one extra shows whether there are more.
+        matches = stats.newest(name=search_text, limit=MAX_SCHEDULES_READ + 1)
+    schedules = sorted(matches[:MAX_SCHEDULES_READ], key=_next_to_run_first)[:limit]
     runs = schedules[0].runs if name else []
 
     job_ids = [run.job_id for run in runs]
@@ -52,15 +53,14 @@ def _run(terminal: Terminal, options: Options) -> None:
             for run in runs
         ]
     terminal.result(document, _render)
-    if len(matches) > MAX_SORTED:
-        terminal.note(f"Only the {MAX_SORTED:,} newest schedules were sorted. Use --search to find others.")
+    if len(matches) > MAX_SCHEDULES_READ:
+        terminal.note(f"Only the {MAX_SCHEDULES_READ:,} newest schedules were sorted. Use --search to find others.")
 
 
 def _schedules_named(name: str) -> list[ScheduleStats]:
-    """Return the schedules with this name, or raise CommandError with the nearest names."""
     schedules = stats.named(name)
     if not schedules:
-        hint = suggestion(name, [schedule.definition.name for schedule in stats.newest(limit=MAX_SORTED)])
+        hint = suggestion(name, [schedule.definition.name for schedule in stats.newest(limit=MAX_SCHEDULES_READ)])
         raise CommandError(f"There is no schedule named {name!r}. {hint or '`pgbus schedules` lists them.'}")
     return schedules
 
@@ -128,6 +128,6 @@ def _run_row(run: Document) -> dict[str, object]:
 SCHEDULES: Final = Subcommand(
     name="schedules",
     help="List the schedules, the next to run first, or show the recent runs of one.",
-    declare=_declare,
+    add_arguments=_add_arguments,
     run=_run,
 )

@@ -35,7 +35,7 @@ WATCH_SECONDS: Final = 2
 MAX_WATCH_SECONDS: Final = 3600
 
 
-def _declare(parser: ArgumentParser) -> None:
+def _add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--watch",
         nargs="?",
@@ -54,9 +54,9 @@ def _declare(parser: ArgumentParser) -> None:
 def _run(terminal: Terminal, options: Options) -> None:
     # None without --watch, and otherwise its seconds. `call_command()` may also pass True or False.
     watch = options["watch"]
-    dead_within = read_parsed(options, "ignore_dead_older_than", inputs.parse_duration)
+    ignore_dead_older_than = read_parsed(options, "ignore_dead_older_than", inputs.parse_duration)
     if watch is None or watch is False:
-        status = _read(dead_within)
+        status = _read_status(ignore_dead_older_than)
         terminal.result(status, _render)
         if options["check"] and status["reasons"]:
             raise CommandError(f"{status['health']}: {status['reasons'][0]}")
@@ -65,25 +65,25 @@ def _run(terminal: Terminal, options: Options) -> None:
     if options["check"]:
         raise UsageError("Expected --check or --watch, got both.")
     seconds = WATCH_SECONDS if watch is True else parse_integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
-    _watch(terminal, seconds, dead_within)
+    _watch(terminal, seconds, ignore_dead_older_than)
 
 
-def _watch(terminal: Terminal, seconds: int, dead_within: timedelta | None) -> None:
+def _watch(terminal: Terminal, seconds: int, ignore_dead_older_than: timedelta | None) -> None:
     # Let an error of the first read end the command, because the settings are then probably wrong.
-    status: Document | None = _read(dead_within)
+    status: Document | None = _read_status(ignore_dead_older_than)
     with suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop watching.
         while True:
             if status is not None:
                 terminal.clear()
                 terminal.result(status, _render)
             time.sleep(seconds)
-            status = _read_or_report(terminal, dead_within)
+            status = _read_status_or_report_outage(terminal, ignore_dead_older_than)
 
 
-def _read_or_report(terminal: Terminal, dead_within: timedelta | None) -> Document | None:
+def _read_status_or_report_outage(terminal: Terminal, ignore_dead_older_than: timedelta | None) -> Document | None:
     """Return the status, or None during an outage. An operator keeps watching through a restart or a failover."""
     try:
-        return _read(dead_within)
+        return _read_status(ignore_dead_older_than)
     except CONNECTION_ERRORS as error:
         reason_on_one_line = " ".join(str(error).split())
         terminal.note(f"Cannot read the status ({reason_on_one_line}); retrying.")
@@ -91,10 +91,9 @@ def _read_or_report(terminal: Terminal, dead_within: timedelta | None) -> Docume
         return None
 
 
-def _read(dead_within: timedelta | None) -> Document:
-    """Return the status document. Only dead letters that are younger than `dead_within`, if given, count as a problem."""
+def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
-    report = health_report(dead_within)  # A part that could not be read is None.
+    report = health_report(ignore_dead_older_than)  # A part that could not be read is None.
     workers = report.workers or ()
     totals = report.totals
 
@@ -105,9 +104,9 @@ def _read(dead_within: timedelta | None) -> Document:
         notes += retry_notes()
     notes += report.notes
 
-    # `or_empty()` returns {} if the database refuses a read, as for a missing privilege.
+    # The database may refuse these two reads, as for a missing privilege. The rest of the status is still shown.
     queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, or_empty(paces))]
-    group_fields = or_empty(lambda: _groups_behind(workers)) or {"groups": None, "more_groups": False}
+    group_fields = or_empty(lambda: _fields_of_groups_behind(workers)) or {"groups": None, "more_groups": False}
     return {
         "now": now,
         "health": report.status.value,
@@ -130,8 +129,7 @@ def _read(dead_within: timedelta | None) -> Document:
     }
 
 
-def _groups_behind(workers: Sequence[WorkerStats]) -> Document:
-    """Return the fields about the consumer groups that are behind."""
+def _fields_of_groups_behind(workers: Sequence[WorkerStats]) -> Document:
     streams = stream_stats.with_work(stream_stats.MAX_STREAMS + 1)  # The one extra shows whether there are more.
     has_more_streams = len(streams) > stream_stats.MAX_STREAMS
     streams = streams[: stream_stats.MAX_STREAMS]
@@ -185,7 +183,7 @@ def _render(terminal: Terminal, status: Document) -> None:
     for note in status["notes"]:
         terminal.line(f"Note: {note}")
 
-    # `cut_off()` caps a large count, so that it reads the same as in the admin. A count that could not be read is None.
+    # Large counts are cut off, so that they read the same as in the admin. A count that could not be read is None.
     states = ("ready", "running", "delayed", "parked", "dead")
     job_counts = [f"{status[state].cut_off()} {state}" for state in states if status[state] is not None]
     terminal.line("Jobs: " + ", ".join(job_counts))
@@ -260,6 +258,6 @@ def _queue_note(queue: Document) -> str:
 STATUS: Final = Subcommand(
     name="status",
     help="Show the overall health, the job counts of each queue, and the consumer groups that are behind.",
-    declare=_declare,
+    add_arguments=_add_arguments,
     run=_run,
 )

@@ -22,7 +22,7 @@ HEALTH_NAMES: Final = {
 }
 
 
-def _declare(parser: ArgumentParser) -> None:
+def _add_arguments(parser: ArgumentParser) -> None:
     add_limit(parser, "jobs of each worker", DEFAULT_LIMIT)
 
 
@@ -90,5 +90,5 @@ def _job_row(job: Document, worker: Document) -> dict[str, object]:
 
 
 WORKERS: Final = Subcommand(
-    name="workers", help="List the worker processes and the jobs that they run.", declare=_declare, run=_run
+    name="workers", help="List the worker processes and the jobs that they run.", add_arguments=_add_arguments, run=_run
 )

@@ -24,7 +24,7 @@ class Command(BaseCommand):
     requires_system_checks = ()  # The doctor runs the system checks itself and reports their messages.
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Declare the options."""
+        """Add the options for both uses: running the checks, and repairing a cursor."""
         parser.add_argument(
             "--database", help="The database alias to check. Defaults to the alias that pgbus is configured to use."
         )
@@ -51,7 +51,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Repair a consumer group's cursor if requested, and otherwise run the checks."""
+        """Run the command. A warning leaves the exit code at 0, so only a failed check stops a deploy script."""
         if options["database"]:
             try:
                 use_database(options["database"])
@@ -71,7 +71,7 @@ class Command(BaseCommand):
             raise CommandError(str(error)) from error
 
     def _examine(self, *, as_json: bool) -> None:
-        """Print each finding as soon as it is made, or all at the end as JSON. Exit with code 1 if a check fails."""
+        """Print each finding as soon as it is made, or all at the end as JSON."""
         findings = []
         for finding in examine():
             findings.append(finding)

@@ -26,7 +26,7 @@ class Command(BaseCommand):
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Declare the options."""
+        """Add the options. Without --apply or --print-code, the command is a dry run."""
         source = parser.add_mutually_exclusive_group()
         source.add_argument(
             "--database", help="Alias of the database that has the tables of django-celery-beat. Default: `default`."
@@ -52,7 +52,7 @@ class Command(BaseCommand):
         mode.add_argument("--print-code", action="store_true", help="Print @recurring lines instead of the report.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Convert Celery beat's periodic tasks to schedules, print the result, and store it if --apply is given."""
+        """Run the import. An unreadable source or an unknown time zone ends it with a message instead of a traceback."""
         task_paths = _parse_map(options["map"])
         try:
             lines = _import(options, task_paths)
@@ -62,7 +62,7 @@ class Command(BaseCommand):
 
 
 def _import(options: dict[str, Any], task_paths: dict[str, str]) -> Iterator[str]:
-    """Plan one step for each periodic task, carry the steps out with --apply, and return the lines to print."""
+    """Return the lines to print. A *step* says what becomes of one periodic task, such as a new schedule."""
     entries, notes = _read(options["path"], options["database"], options["timezone"])
     unused_names = sorted(task_paths.keys() - {entry.task for entry in entries})
     if unused_names:

@@ -20,7 +20,7 @@ class Command(BaseCommand):
     requires_system_checks = ()  # The output of system checks would be mixed into the MCP messages.
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Check that the `mcp` extra is installed, then run the server."""
+        """Run the server. Nothing else may be written to stdout, which carries the protocol."""
         try:
             require()
         except ImproperlyConfigured as error:

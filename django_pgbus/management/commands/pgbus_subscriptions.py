@@ -25,7 +25,7 @@ class Command(BaseCommand):
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Declare the options."""
+        """Add the options. Without --unbind or --declare, the command changes nothing."""
         add = parser.add_argument
         exclusive_options = parser.add_mutually_exclusive_group()
         exclusive_options.add_argument(
@@ -42,7 +42,7 @@ class Command(BaseCommand):
         add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run the action that the options select. Raise CommandError if --unbind matches no subscription."""
+        """Run the command. It fails if --unbind matches no subscription, so that a misspelt handler is noticed."""
         if options["pattern"] and not options["unbind"]:
             raise CommandError("--pattern needs --unbind.")
         try:
@@ -61,8 +61,9 @@ class Command(BaseCommand):
     def _declare(self) -> None:
         """Store the code's subscriptions, as `migrate` does."""
         handlers.autodiscover()
-        # Record this code as a release too. Otherwise running workers would restore the subscriptions of their own.
-        handlers.autodiscover(own.DISCOVERED, send_signal=False)  # every module that a worker imports
+        # Record this code as the newest release too, or running workers would restore the subscriptions of theirs. A
+        # release lists all that the code declares, so the modules of tasks, streams and schedules are imported first.
+        handlers.autodiscover(own.DISCOVERED, send_signal=False)
         own.store_for_migrate(all_kinds())
         count = subscriptions.declare_for_migrate()
         self.stdout.write(f"{count} subscriptions declared.")
@@ -80,7 +81,6 @@ class Command(BaseCommand):
             )
 
     def _list(self) -> None:
-        """Print the stored subscriptions as a table, and flag those whose handler is not in this codebase."""
         stored_subscriptions = subscriptions.stored()
         if not stored_subscriptions:
             self.stdout.write("No handler is subscribed.")

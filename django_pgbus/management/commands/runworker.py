@@ -46,7 +46,7 @@ class Command(BaseCommand):
         super().run_from_argv(argv)
 
     def execute(self, *args: Any, **options: Any) -> Any:
-        """Run the command if this system supports workers."""
+        """Refuse Windows and set this process up as a worker, before Django runs its system checks."""
         if not IS_POSIX:
             raise CommandError("Workers need Linux or macOS, so on Windows run this command in WSL or a container.")
         if options["reload"] and not reloading.is_child():
@@ -191,7 +191,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run the worker, and raise SystemExit if its exit code is not 0."""
+        """Run the worker until it stops. After a normal stop this returns, so that a caller of `call_command()` goes on."""
         log_level = LEVELS[options["verbosity"]]
         if options["verbosity"] == DEFAULT_VERBOSITY:  # Celery's --loglevel applies unless --verbosity says otherwise.
             log_level = options.get("loglevel", log_level)
