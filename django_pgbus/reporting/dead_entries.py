@@ -28,7 +28,7 @@ ROWS_PER_STATEMENT: Final = 5_000
 
 @dataclass(slots=True, kw_only=True)
 class EntryGroup:
-    """The entries of one consumer group with the same state and error. `sample_id` is the one that failed last."""
+    """The entries of one consumer group with the same state and error. The one that failed last supplies the message."""
 
     id: str
     state: GroupState
@@ -82,7 +82,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
             if row.ids and filter.error_group in {"", _group_id(row)}:
                 _add_to_group(groups, row)
 
-        # Every row repeats the page's size (`scanned`) and its lowest id (`edge`).
+        # Every row tells how many entries the page had, and at which id it ended.
         is_complete = rows[0].scanned < ROWS_PER_STATEMENT
         if is_complete or time.monotonic() >= deadline:
             return sorted(groups.values(), key=lambda group: (-len(group.ids), group.id)), is_complete

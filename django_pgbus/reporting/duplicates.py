@@ -13,7 +13,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.jobs import parked_sql, sql
 
-MAX_REPLACEMENTS: Final = 10_000  # how many replacements in a row are followed
+MAX_FOLLOWED_REPLACEMENTS: Final = 10_000
 # Both Python and PostgreSQL read this pattern.
 _NAMES_JOB: Final = r"^(?:Replaced by job|Job) ([0-9]{1,18})(?: held its key)?\.$"
 
@@ -33,7 +33,7 @@ def replacement(note: str) -> int | None:
     """Return the id of the job that runs instead. If the note's job was itself replaced, follow its note, and so on."""
     if (id := named_job(note)) is None:
         return None
-    return int(sql.LAST_REPLACEMENT.row(id=id, pattern=_NAMES_JOB, limit=MAX_REPLACEMENTS).id)
+    return int(sql.LAST_REPLACEMENT.row(id=id, pattern=_NAMES_JOB, limit=MAX_FOLLOWED_REPLACEMENTS).id)
 
 
 def translated(note: str) -> str:

@@ -31,13 +31,13 @@ from django_pgbus.reporting.tracebacks import message_in
 
 GroupState = Literal["dead", "retrying"]
 
-MAX_GROUPS: Final = 1_000  # The most groups that one call returns.
-MAX_ROUNDS: Final = 3  # The most statements per table in one scan.
-MAX_READ_ROWS: Final = 50_000  # The most rows that one statement reads.
-MAX_PARSED_ROWS: Final = 30_000  # The most tracebacks that one statement parses.
-# The tracebacks that the first statement on each table parses, however long that takes.
+MAX_GROUPS: Final = 1_000
+MAX_ROUNDS: Final = 3  # Each round sends at most one statement per table.
+# A statement parses tracebacks only in the rows that match the task and queue, so it may read more rows than it parses.
+MAX_READ_ROWS: Final = 50_000
+MAX_PARSED_ROWS: Final = 30_000
 FIRST_PARSED_ROWS: Final[dict[GroupState, int]] = {"dead": 6_000, "retrying": 2_000}
-PLANNED_SHARE: Final = 0.7  # of the time that a statement may take. The rest is a margin for slower rows.
+PLANNED_SHARE_OF_TIME: Final = 0.7  # The rest is a margin for slower rows.
 JOB_STATES: Final[dict[GroupState, str]] = {"dead": "dead", "retrying": "delayed"}
 ID_PREFIXES: Final[dict[GroupState, str]] = {"dead": "dead", "retrying": "retry"}
 # A cursor such as "d1767225600000000_812r977" has a part for each table that is unfinished. It names the last row that was
@@ -93,7 +93,7 @@ class ErrorGroups:
 
     @property
     def complete(self) -> bool:
-        """Return whether no jobs remain to be read."""
+        """Return False if the counts are only lower bounds."""
         return not self.cursor
 
     def merged(self, older: ErrorGroups) -> ErrorGroups:
@@ -114,37 +114,37 @@ class TableScan:
     """The position of a scan in the table of one state, and what the scan has found there."""
 
     state: GroupState
-    below: int = MAX_JOB_ID  # the id of the last row that was read
-    micros: int | None = None  # that row's `died_at` in microseconds since 1970, if it is a dead letter
-    covered_to: datetime | None = None  # the same time, for display
+    last_id: int = MAX_JOB_ID
+    last_died_at_micros: int | None = None  # Delayed jobs are read by id alone, and have neither time.
+    last_died_at: datetime | None = None
     finished: bool = False
     scanned: int = 0
-    seconds_per_row: float = 0.0  # how long the last statement took for each traceback
+    seconds_per_traceback: float = 0.0
     groups: list[ErrorGroup] = field(default_factory=list)  # Each statement adds its own part of a group.
-    ids: list[int] = field(default_factory=list)  # the jobs of all those groups
+    job_ids: list[int] = field(default_factory=list)
 
     @property
     def cursor(self) -> str:
         """Return this table's part of a `CURSOR`."""
-        return f"d{self.micros}_{self.below}" if self.state == "dead" else f"r{self.below}"
+        return f"d{self.last_died_at_micros}_{self.last_id}" if self.state == "dead" else f"r{self.last_id}"
 
     def advance_for(self, filter: JobFilter, seconds: float) -> None:
         """Parse as many tracebacks as should fit in `seconds`, unless they are too few to be worth a statement."""
-        affordable = int(PLANNED_SHARE * seconds / max(self.seconds_per_row, 1e-9))
-        min_rows = FIRST_PARSED_ROWS["retrying"] // 4  # a quarter of the smallest first statement
+        affordable = int(PLANNED_SHARE_OF_TIME * seconds / max(self.seconds_per_traceback, 1e-9))
+        min_rows = FIRST_PARSED_ROWS["retrying"] // 4
         if affordable >= min_rows:
             self.advance(filter, max(1, min(affordable, MAX_PARSED_ROWS)))
 
-    def advance(self, filter: JobFilter, most: int, among: Sequence[int] | None = None) -> None:
-        """Read the next rows with one statement, and parse at most `most` tracebacks. `among` limits it to those ids."""
+    def advance(self, filter: JobFilter, max_tracebacks: int, among: Sequence[int] | None = None) -> None:
+        """Read the next rows, or only the jobs with the ids `among`, in one statement."""
         started = time.monotonic()
         rows = errors_sql.GROUPS.rows(
             dead=self.state == "dead",
-            below=self.below,
-            at=None if self.micros is None else EPOCH + timedelta(microseconds=self.micros),
+            below=self.last_id,
+            at=None if self.last_died_at_micros is None else EPOCH + timedelta(microseconds=self.last_died_at_micros),
             ids=None if among is None else list(among),
             reach=MAX_READ_ROWS if among is None else len(among),
-            most=most,
+            most=max_tracebacks,
             tasks=stored_names(filter.task),
             queue=filter.queue,
             exception=filter.exception,
@@ -157,9 +157,9 @@ class TableScan:
             return
 
         progress = rows[0]  # Every row tells where the statement stopped. The last row that it read is the "edge".
-        self.below = progress.edge
-        self.micros = progress.edge_micros
-        self.covered_to = progress.edge_at
+        self.last_id = progress.edge
+        self.last_died_at_micros = progress.edge_micros
+        self.last_died_at = progress.edge_at
         self.finished = progress.final
         self.scanned += progress.scanned
 
@@ -169,11 +169,11 @@ class TableScan:
             group = _group(self.state, row)
             if filter.error_group in {"", group.id}:
                 self.groups.append(group)
-                self.ids += row.ids
+                self.job_ids += row.ids
 
         # The next rows may all match even if few of these did, so never assume a rate that was not measured.
         parsed_rows = max(progress.parsed, FIRST_PARSED_ROWS["retrying"])
-        self.seconds_per_row = (time.monotonic() - started) / parsed_rows
+        self.seconds_per_traceback = (time.monotonic() - started) / parsed_rows
 
 
 def error_groups(
@@ -189,7 +189,7 @@ def error_groups(
         raise ValueError(f"Expected a limit from 1 to {MAX_GROUPS} and an offset >= 0, got {limit} and {offset}.")
     scans = _scan_tables(filter, cursor, seconds)
     groups = _combined(group for scan in scans for group in scan.groups)
-    counts = {scan.state: len(scan.ids) for scan in scans}
+    counts = {scan.state: len(scan.job_ids) for scan in scans}
     unfinished = [scan for scan in scans if not scan.finished]
     return ErrorGroups(
         groups=with_messages(groups[offset : offset + limit]),
@@ -199,14 +199,14 @@ def error_groups(
         scanned=sum(scan.scanned for scan in scans),
         cursor="".join(scan.cursor for scan in unfinished),
         unfinished=tuple(scan.state for scan in unfinished),
-        covered_to=next((scan.covered_to for scan in unfinished if scan.state == "dead"), None),
+        covered_to=next((scan.last_died_at for scan in unfinished if scan.state == "dead"), None),
     )
 
 
 def group_of(filter: JobFilter, ids: Sequence[int]) -> ErrorGroup | None:
     """Return the group `filter.error_group` as far as it consists of these jobs, or None if it has none of them."""
     scan = TableScan(state=state_of(filter.error_group))
-    scan.advance(filter, most=len(ids), among=ids)
+    scan.advance(filter, max_tracebacks=len(ids), among=ids)
     groups = with_messages(scan.groups)
     return groups[0] if groups else None
 
@@ -216,10 +216,10 @@ def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:
     scan = TableScan(state=state_of(filter.error_group))
     if not ids:
         return set()
-    if filter.or_when:  # A job may then have failed after `until`. The job search has already checked its times.
+    if filter.or_when:  # The search has then accepted jobs that failed again after `until`. Keep them.
         filter = replace(filter, until=None)
-    scan.advance(filter, most=len(ids), among=ids)
-    return set(scan.ids)
+    scan.advance(filter, max_tracebacks=len(ids), among=ids)
+    return set(scan.job_ids)
 
 
 def state_of(group_id: str) -> GroupState:
@@ -313,9 +313,9 @@ def _scans_at(cursor: str) -> list[TableScan]:
 
     scans = []
     if dead_id:
-        scans.append(TableScan(state="dead", micros=micros, below=dead_id))
+        scans.append(TableScan(state="dead", last_died_at_micros=micros, last_id=dead_id))
     if retrying_id:
-        scans.append(TableScan(state="retrying", below=retrying_id))
+        scans.append(TableScan(state="retrying", last_id=retrying_id))
     return scans
 
 

@@ -11,7 +11,7 @@ A filter that is not set is passed as NULL, '' or an empty array.
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_failure
 
-# True if a frame's file is outside the project: in an installed package, in Python, in pgbus, or a name such as "<string>".
+# The last pattern is for file names such as "<string>".
 _IS_IN_LIBRARY = r"path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')"
 
 # Turns the frame `/srv/releases/41/shop/tasks.py", line 42, in send_invoice` into "shop/tasks.py:42 in send_invoice".
@@ -60,9 +60,8 @@ def _as_timestamp(json_value: str) -> str:
 
 # --- The parts of `GROUPS`, in the order in which they run --------------------------------------------------
 
-# `letters`: the dead letters of the period, unless `ids` are given. `candidate` says that a job has failed, and can be
-# false only for a delayed job.
-_LETTERS = """
+# `letters`: empty if `ids` are given, because `_GIVEN_LETTERS` then reads those.
+_LETTERS_OF_PERIOD = """
     SELECT id, task, queue, died_at AS at, true AS candidate
     FROM pgbus_dead_letters
     WHERE %(dead)s::bool
@@ -101,7 +100,7 @@ _GIVEN_LETTERS = """
     FROM pgbus_dead_letters
     WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
 """
-# A delayed job has no column for the time of its failure, and is a `candidate` only if it waits for a retry.
+# A delayed job has no column for the time of its failure. One that is only scheduled or snoozed belongs to no group.
 _NEXT_DELAYED_JOBS = """(
     SELECT id, task, queue, NULL, reason = 'retry'
     FROM pgbus_delayed
@@ -111,9 +110,8 @@ _NEXT_DELAYED_JOBS = """(
     ORDER BY id DESC LIMIT %(reach)s::int + 1
 )"""
 
-# `kept`: numbers the next `reach` rows as `n`, and keeps up to `most` that are `wanted`, which are the failed jobs that
-# match the filters on task and queue. `final` marks the table's last row. The last row that was read is kept even if it is
-# not wanted, because the next statement continues from it.
+# `kept`: of the next `reach` rows, up to `most` failed jobs of the filter's task and queue, for parsing.
+# The last row that was read is kept even if it is not one of those, because the next statement continues from it.
 _KEPT = f"""
     SELECT id, at, n, final, wanted
     FROM (
@@ -159,7 +157,7 @@ _FAILURES = f"""
 # many rows were `scanned` and `parsed`. If no job matched, one row has only these. If nothing was read, there is no row.
 GROUPS = Statement(
     sql=f"""
-    WITH letters AS NOT MATERIALIZED ({_LETTERS}),
+    WITH letters AS NOT MATERIALIZED ({_LETTERS_OF_PERIOD}),
          beyond AS ({_BEYOND}),
          kept AS MATERIALIZED ({_KEPT}),
          failures AS ({_FAILURES})
@@ -193,7 +191,7 @@ SAMPLES = Statement(
     """
 )
 
-# Reads the payloads of sample jobs, whose sensitive values must be removed from their tracebacks.
+# A sample job's payload tells which sensitive values must be removed from its traceback.
 ERROR_PAYLOADS = Statement(
     sql="""
     SELECT id, payload::text

@@ -21,8 +21,7 @@ from django_pgbus.reporting.search import matching_ids
 from django_pgbus.reporting.tracebacks import message_in
 from django_pgbus.reprs import escaped
 
-# The attributes of `ListedJob` that are exported. Three masked columns follow them.
-FIELDS: Final = (
+JOB_ATTRIBUTES: Final = (
     *("id", "state", "task", "queue", "priority", "attempts", "enqueued_at", "since", "due_at", "reason", "waits_for"),
     *("worker", "batch_id", "topic", "event_id"),
 )
@@ -33,7 +32,7 @@ _FORMULA: Final = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uf
 
 def csv_chunks(filter: JobFilter | None) -> Iterator[str]:
     """Yield the header, then the lines of one batch at a time. After an error, yield a line that says so, and raise."""
-    yield _line((*FIELDS, "arguments", "exception", "error"))
+    yield _line((*JOB_ATTRIBUTES, "arguments", "exception", "error"))
     if filter is None:  # The user may view none of the chosen states.
         return
     try:
@@ -57,7 +56,7 @@ def last_traceback(job: ListedJob, contents: Contents) -> str:
 def _values(job: ListedJob, contents: Contents) -> list[Any]:
     exception = exception_class(job.exception)
     message = message_in(last_traceback(job, contents), exception)
-    return [*(getattr(job, name) for name in FIELDS), contents.preview, exception, message]
+    return [*(getattr(job, name) for name in JOB_ATTRIBUTES), contents.preview, exception, message]
 
 
 def _line(values: Iterable[Any]) -> str:

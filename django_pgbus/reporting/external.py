@@ -17,17 +17,17 @@ from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.tasks.results import parsed_id
 
-MAX_JOBS: Final = 100  # the most jobs that one external id finds
-MAX_CANVAS_JOBS: Final = 10_000  # the most jobs of a canvas that are searched, or checked for a failure
-MAX_MEMBERS: Final = 1_000  # the most that a job's page shows
+MAX_JOBS_PER_ID: Final = 100
+MAX_CANVAS_JOBS: Final = 10_000
+MAX_SHOWN_CANVAS_JOBS: Final = 1_000
 
 
 class External(NamedTuple):
-    """A job's id in the other library, and the named values to show in place of its arguments, if any."""
+    """A job's id in the other library, and what that library wants shown instead of the payload's arguments."""
 
     id: str
-    shown: dict[str, Any] | None
-    canvases: Sequence[str] = ()  # the ids of the chains and groups that it is part of
+    shown_arguments: dict[str, Any] | None
+    canvas_ids: Sequence[str] = ()
 
 
 class Result(NamedTuple):
@@ -67,8 +67,8 @@ class Followed(NamedTuple):
     source: Source
     ids: tuple[str, ...]
     last: tuple[str, ...]
-    is_group: bool = False  # The value is a list.
-    is_expected: bool = True  # An unknown task may still be sent.
+    is_group: bool = False  # A group's value is a list, even if it has only one task.
+    may_be_sent_later: bool = True  # A chain sends each task only when the previous one has succeeded.
 
 
 def follow(given: object) -> Followed | None:
@@ -87,7 +87,7 @@ def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
     # If a source knows none of a result's tasks, they may not have been sent yet. Ask that about one of the final tasks.
     unsent_by_source: dict[Source, set[str]] = defaultdict(set)
     for tasks in followed:
-        if tasks.is_expected and readings[tasks.source].keys().isdisjoint(tasks.ids):
+        if tasks.may_be_sent_later and readings[tasks.source].keys().isdisjoint(tasks.ids):
             unsent_by_source[tasks.source] |= ids_by_source[tasks.source].intersection(tasks.last[:1])
     for source, ids in unsent_by_source.items():
         readings[source] |= source.read_unsent(ids)
@@ -114,7 +114,7 @@ def find_jobs(id: object) -> list[int]:
     """Return the ids of the jobs with this external id, newest first, using an index. A number is always a job id."""
     if not _is_external(id):
         return []
-    return [job for find in features.attributes("display", "find_jobs") for job in find(id, MAX_JOBS)]
+    return [job for find in features.attributes("display", "find_jobs") for job in find(id, MAX_JOBS_PER_ID)]
 
 
 def canvas_jobs(*ids: object) -> list[int]:

@@ -45,7 +45,7 @@ class Stuck:
 
     def seconds(self, waits_for: str, key: str) -> float | None:
         """Return for how long the key that a parked job waits for has been stuck, or None if it is not."""
-        return self._seconds.get((waits_for, key))
+        return self._seconds_by_key.get((waits_for, key))
 
     def is_long(self, id: int, running_for: float | None) -> bool:
         """Return whether a job that has been running for so many seconds runs unusually long."""
@@ -54,7 +54,7 @@ class Stuck:
         return id in self._long_ids
 
     @cached_property
-    def _seconds(self) -> dict[tuple[str, str], float]:
+    def _seconds_by_key(self) -> dict[tuple[str, str], float]:
         rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
         return {(row.waits_for, row.key): row.seconds for row in rows}
 
@@ -115,14 +115,13 @@ def describe_holders(
 
 
 def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
-    """Return the ids of a key's holders, longest first. Unresponsive and unusually long ones precede all others."""
+    """Return the job ids of a key's holders, longest first. Unresponsive and unusually long ones precede all others."""
 
     def rank(holder: SlotHolder) -> tuple[object, ...]:
         is_silent = holder.lease is Lease.SILENT
         is_long = stuck.is_long(holder.message, holder.running_for)
         return not is_silent, not is_long, -(holder.running_for or 0), holder.taken_at
 
-    # A slot's `message` is the id of its job.
     return [holder.message for holder in sorted(holders, key=rank)]
 
 

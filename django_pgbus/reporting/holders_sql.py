@@ -78,8 +78,7 @@ _BLOCKING = """
       AND held.since < statement_timestamp() - %(age)s::interval
 """
 
-# `usual`: the average run time of each task.
-_USUAL = """
+_AVERAGE_RUN_TIMES = """
     SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
     FROM pgbus_run_counts
     WHERE resolution = 'total'
@@ -104,7 +103,7 @@ _STUCK = """
 # stuck, however long its backlog.
 STUCK_KEYS = Statement(
     sql=f"""
-    WITH held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_USUAL}), stuck AS ({_STUCK})
+    WITH held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
     SELECT waits_for, key, seconds, holder, waiter,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name

@@ -6,7 +6,6 @@ A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is it
 
 from django_pgbus.postgres import Statement
 
-# The database's time, in seconds since 1970.
 NOW = Statement(sql="SELECT extract(epoch FROM statement_timestamp())::float8 AS epoch")
 
 # The tasks, queues and last exception classes of the newest `limit` jobs of each table. They supply the correct

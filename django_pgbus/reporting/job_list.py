@@ -31,7 +31,7 @@ from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import secret_keys
 
 COUNT_STEPS: Final = 10  # Limits the queries of a count, however fast its steps are.
-MAX_SAMPLED_JOBS: Final = 50  # How many jobs of a key are read to tell whether the key contains a secret.
+MAX_SAMPLED_JOBS: Final = 50
 
 
 class OrderedIds(NamedTuple):
@@ -76,7 +76,7 @@ def ordered_ids(
     """
     Return a page of matches in the order that suits their state, or None if no index gives one for these filters.
 
-    `state` is the state that the user has asked for, such as "dead", and `filter_names` are the other filters that are set.
+    For the dead letters of one queue, `state` is "dead" and `filter_names` is {"queue"}.
     """
     if first_missing(filter.queue + filter.reason + filter.waits_for) is not None:
         return None  # The database's encoding lacks one of these characters, and sending it would be an error.
@@ -117,8 +117,7 @@ def key_users(text: str, limit: int) -> KeyUsers:
     """Return who holds or waits for the key that `text` spells or refers to, up to `limit` of each kind."""
     key = secret_keys.resolve(text)
     users = stats.at_key(key, limit)
-    is_spelled_out = key == text
-    if is_spelled_out and users.jobs:
+    if key == text and users.jobs:  # The text is no encrypted reference, so it may be a guess.
         keys_with_secrets = key_masking.names_of(users.jobs)
         if stored(key) in keys_with_secrets:
             return KeyUsers()
@@ -133,5 +132,6 @@ def parked_key(text: str) -> str | None:
     if first_missing(key) is not None:  # No stored key has a character that the database's encoding lacks.
         return None
     parked = BlockedExecution.objects.using(database()).filter(waits_for__in=constraints.waits(), key=key)
+    # Only the arguments of its jobs tell whether the key contains a secret.
     masked_names = key_masking.names_of(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
     return None if keys.confirms_guess(text, masked_names.get(key, "")) else key

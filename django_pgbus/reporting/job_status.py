@@ -64,18 +64,16 @@ class DisplayStatus:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SystemSnapshot:
     """
-    A snapshot of the paused queues and the workers, which the status of every job depends on.
+    The paused queues and the workers, which the status of every job depends on.
 
-    `waits` maps the id of a suspended workflow to the kind of step that it waits in. `stopped` holds the stopped
-    keys that concern some jobs. `forced` has the ids of the running jobs that were cancelled with force.
-    `with_waits()` fills all three.
+    The other fields concern particular jobs, and are empty until `with_waits()` reads them.
     """
 
     pauses: Pauses
     workers: Sequence[WorkerStats]
-    waits: Mapping[int, str] = field(default_factory=dict)
-    stopped: Sequence[StoppedKey] = ()
-    forced: Collection[int] = ()
+    awaited_step_kinds: Mapping[int, str] = field(default_factory=dict)
+    stopped_keys: Sequence[StoppedKey] = ()
+    force_cancelled_ids: Collection[int] = ()
 
     @property
     def time(self) -> datetime:
@@ -84,7 +82,7 @@ class SystemSnapshot:
 
     @property
     def has_active_worker(self) -> bool:
-        """Return whether any worker takes jobs."""
+        """Return whether any worker takes jobs. One that drains or is unresponsive does not."""
         return any(worker.takes_jobs for worker in self.workers)
 
     def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
@@ -95,25 +93,25 @@ class SystemSnapshot:
         cancelled_ids = [job.id for job in jobs if getattr(job, "discard_requested", False)]
         return replace(
             self,
-            waits=step_stats.waiting_kinds(workflow_ids) if workflow_ids else {},
-            stopped=all_stopped_keys(keys, max_stops) if keys else (),
-            forced=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
+            awaited_step_kinds=step_stats.waiting_kinds(workflow_ids) if workflow_ids else {},
+            stopped_keys=all_stopped_keys(keys, max_stops) if keys else (),
+            force_cancelled_ids=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
         )
 
     def halted_by(self, job: Any) -> bool:
         """Return whether a dead letter halts its key."""
-        return any(stopped_key.job == job.id for stopped_key in self.stopped)
+        return any(stopped_key.job == job.id for stopped_key in self.stopped_keys)
 
     def stop_of(self, job: Any) -> StoppedKey | None:
         """Return the stopped key that a parked job waits for, if any."""
-        for stopped_key in self.stopped:
+        for stopped_key in self.stopped_keys:
             if stopped_key.waits_for == job.waits_for and stopped_key.key == job.key:
                 return stopped_key
         return None
 
     def waits_without_timeout(self, job: Any) -> bool:
         """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
-        kind = self.waits.get(job.id)
+        kind = self.awaited_step_kinds.get(job.id)
         if kind is None or job.due_at is None:
             return False
         if kind == "gather":
@@ -285,7 +283,7 @@ def _discard_explanation(note: str) -> str:
 
 
 def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
-    """Return the status of a finished job."""
+    """Return the status of a finished job. A state that has no label is shown as it is stored."""
     kind, label = FINISHED_LABELS.get(state, (StatusKind.READY, state))
     return DisplayStatus(kind=kind, state=label, reason=reason)
 
@@ -319,7 +317,7 @@ def describe_running(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     if is_abandoned(job, snapshot):
         return _describe_abandoned(job, snapshot)
 
-    if job.id in snapshot.forced:
+    if job.id in snapshot.force_cancelled_ids:
         state = _("being interrupted")
         reason = CANCELLED_WITH_FORCE
     elif job.discard_requested:
@@ -359,14 +357,14 @@ def is_abandoned(job: Any, snapshot: SystemSnapshot) -> bool:
 
 
 def describe_delayed(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a delayed job."""
+    """Return the status of a job that waits for a time. A reason that is not in `DELAYS` is shown as it is stored."""
     return _describe_timed(job, snapshot, not_due=DELAYS.get(job.reason, (job.reason, "")))
 
 
 def _describe_timed(job: Any, snapshot: SystemSnapshot, not_due: tuple[Text, Text]) -> DisplayStatus:
     """Return the status of a job that has a due time. `not_due` is the default label and reason until then."""
     if job.due_at > snapshot.time:
-        awaited_step = snapshot.waits.get(job.id, "")
+        awaited_step = snapshot.awaited_step_kinds.get(job.id, "")
         state, reason = WORKFLOW_WAITS.get(awaited_step, not_due)
         # The job's code did not ask to wait for a retry, or for an earlier delivery of its event ("owned").
         kind = StatusKind.WAITING if getattr(job, "reason", "") in {"retry", "owned"} else StatusKind.PLANNED
@@ -384,7 +382,7 @@ def _describe_timed(job: Any, snapshot: SystemSnapshot, not_due: tuple[Text, Tex
 
 
 def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a parked job."""
+    """Return the first reason that keeps a parked job waiting: a stopped key, its time, a pause, or what it needs."""
     is_queue_paused = job.queue in snapshot.pauses.queues
     stop = snapshot.stop_of(job)
     # A job that is not due waits for its time, not for the key. The exception is a stop that ends by itself (`until`):
@@ -397,7 +395,7 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
-    if need := awaited_code.need_of(job.waits_for, job.key):  # It waits for a worker with other code.
+    if need := awaited_code.need_of(job.waits_for, job.key):
         reason = awaited_code.explain_job(need, job.enqueued_at)
         return DisplayStatus(kind=StatusKind.WAITING, state=awaited_code.STATE, reason=reason)
     texts = texts_for(job.waits_for)

@@ -36,7 +36,6 @@ from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import with_options
 
-# What decoding a malformed payload can raise.
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 MAX_PREVIEW_CHARACTERS: Final = 200
 MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a list.
@@ -54,52 +53,48 @@ OWN_EXPLANATIONS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Code:
-    """
-    The code that a job runs: a task, an event handler, or the consumer of a stream entry.
-
-    `found` is the imported object, or None if this process cannot import it.
-    """
+    """The code that a job runs: a task, an event handler, or the consumer of a stream entry."""
 
     kind: Literal["task", "handler", "entry"]
-    found: Any
-    shared_keys: tuple[str, ...] = ()  # what other readers of the same payload declare sensitive
+    imported: Any  # None if the import failed
+    shared_keys: tuple[str, ...] = ()  # All groups of a stream read one payload, so each hides the others' secrets too.
 
     @property
     def sensitive(self) -> tuple[str, ...]:
         """Return the argument names or payload keys that the code declares sensitive."""
-        if self.found is None:
+        if self.imported is None:
             return ()
         if self.kind == "task":
-            return policy_of(self.found).sensitive
-        names: tuple[str, ...] = self.found.policy.sensitive if self.kind == "handler" else self.found.sensitive
+            return policy_of(self.imported).sensitive
+        names: tuple[str, ...] = self.imported.policy.sensitive if self.kind == "handler" else self.imported.sensitive
         return (*names, *self.shared_keys)
 
     @property
     def parameters(self) -> list[str]:
         """Return the names of the parameters that a task takes by position."""
-        if self.kind != "task" or self.found is None:
+        if self.kind != "task" or self.imported is None:
             return []
-        positional_names, *_others = masking.parameters_of(self.found.func, self.found.takes_context)
+        positional_names, *_others = masking.parameters_of(self.imported.func, self.imported.takes_context)
         return positional_names
 
     @property
     def importable(self) -> bool:
-        """Return whether this process can import the code."""
-        return self.found is not None
+        """Return False if the code was renamed or removed, or is deployed only on other servers."""
+        return self.imported is not None
 
     @property
-    def plain(self) -> bool:
-        """Return whether the code is known to declare nothing sensitive."""
-        return self.found is not None and not self.sensitive
+    def has_no_secrets(self) -> bool:
+        """Return whether text is safe to show and search as stored. Code that cannot be imported may declare anything."""
+        return self.imported is not None and not self.sensitive
 
     @property
     def max_attempts(self) -> int | None:
         """Return the attempt limit that the code declares, or None if it cannot be imported."""
-        if self.found is None:
+        if self.imported is None:
             return None
         if self.kind == "task":
-            return policy_of(self.found).max_attempts
-        declared: int = self.found.policy.max_attempts if self.kind == "handler" else self.found.attempts
+            return policy_of(self.imported).max_attempts
+        declared: int = self.imported.policy.max_attempts if self.kind == "handler" else self.imported.attempts
         return declared or get_settings().MAX_ATTEMPTS
 
 
@@ -144,11 +139,11 @@ def code_at(path: str, topic: str | None, event_id: UUID | None) -> Code:
 
 def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
     """Decode and mask a payload. Return None if the code is missing or the payload is malformed."""
-    if code.found is None:
+    if code.imported is None:
         return None
     try:
         if code.kind == "task":
-            return _masked_call(code.found, payload)
+            return _masked_call(code.imported, payload)
         if code.kind == "handler":
             return masked_event(payload, code.sensitive)
         return _masked_entry(payload, code.sensitive)
@@ -162,9 +157,9 @@ def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
 
     # Another library, such as Celery, may supply the values to show for a job that it has sent.
     foreign_job = external.describe(payload)
-    if foreign_job and foreign_job.shown:
+    if foreign_job and foreign_job.shown_arguments:
         args = []
-        kwargs = foreign_job.shown
+        kwargs = foreign_job.shown_arguments
 
     secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
     return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
@@ -231,7 +226,7 @@ class Contents:
         self.secrets: list[Any] | None = None
         if self._masked:
             self.secrets = self._masked.secrets
-        elif code.plain:  # Code that declares nothing sensitive has no secrets, whatever the payload is.
+        elif code.has_no_secrets:
             self.secrets = []
 
     @cached_property
@@ -277,11 +272,10 @@ class Contents:
         args, kwargs = arguments_of(self.code, self._masked)
 
         # Only what can fit is formatted and escaped. One character more than that shows whether the line must be cut.
-        most = MAX_PREVIEW_CHARACTERS
-        parts = [as_json(value) for value in args[:most]]
-        parts += [f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most]]
-        line = escaped(", ".join(parts)[: most + 1])
-        return line if len(line) <= most else line[: most - 1] + ELLIPSIS
+        parts = [as_json(value) for value in args[:MAX_PREVIEW_CHARACTERS]]
+        parts += [f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:MAX_PREVIEW_CHARACTERS]]
+        line = escaped(", ".join(parts)[: MAX_PREVIEW_CHARACTERS + 1])
+        return line if len(line) <= MAX_PREVIEW_CHARACTERS else line[: MAX_PREVIEW_CHARACTERS - 1] + ELLIPSIS
 
 
 def _own_explanation(traceback: str) -> str:

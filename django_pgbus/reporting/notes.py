@@ -19,9 +19,8 @@ from django_pgbus.uniqueness.policy import BoundKey
 
 MAX_NOTED_KEYS: Final = 3
 MAX_NOTED_JOBS: Final = 10
-# A job is noted once it has run for this long, and for this many average runs of its task.
 LONG_AFTER: Final = timedelta(minutes=15)
-LONG_FACTOR: Final = 10
+LONG_AFTER_AVERAGE_RUNS: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,8 +31,8 @@ class LongJob:
     task: str
     topic: str | None
     seconds: float
-    usual_seconds: float | None  # the average run time of the task, or None if no run was counted
-    unique_key: BoundKey | None  # the uniqueness key that the job holds
+    average_seconds_of_task: float | None
+    unique_key: BoundKey | None
 
 
 def long_jobs() -> list[LongJob]:
@@ -44,7 +43,7 @@ def long_jobs() -> list[LongJob]:
 
     # A task without statistics has no average, so each of its jobs counts as unusual after `LONG_AFTER`.
     average_seconds = or_empty(lambda: usual_seconds({row.task for row in rows}))
-    unusual_rows = [row for row in rows if row.seconds >= LONG_FACTOR * average_seconds.get(row.task, 0.0)]
+    unusual_rows = [row for row in rows if row.seconds >= LONG_AFTER_AVERAGE_RUNS * average_seconds.get(row.task, 0.0)]
     unusual_rows.sort(key=lambda row: not row.holds_key)
     return [
         LongJob(
@@ -52,7 +51,7 @@ def long_jobs() -> list[LongJob]:
             task=row.task,
             topic=row.topic,
             seconds=row.seconds,
-            usual_seconds=average_seconds.get(row.task),
+            average_seconds_of_task=average_seconds.get(row.task),
             unique_key=_held_key(row),
         )
         for row in unusual_rows
@@ -75,8 +74,10 @@ def long_job_notes() -> list[str]:
 
 def _long_job_note(job: LongJob) -> str:
     sentences = [f"Job {job.id} of {printable(job.task)} has been running for {in_two_units(int(job.seconds))}."]
-    if job.usual_seconds is not None:
-        usual_time = " ".join(age(job.usual_seconds).split())  # with plain spaces instead of non-breaking ones
+    if job.average_seconds_of_task is not None:
+        usual_time = " ".join(
+            age(job.average_seconds_of_task).split()
+        )  # with plain spaces instead of non-breaking ones
         sentences.append(f"The task usually takes {usual_time}.")
     if job.unique_key:
         sentences.append(_fate_of_duplicates(job.unique_key))

@@ -17,7 +17,7 @@ MAX_EXAMPLES: Final = 5  # at most MAX_TASKS, because both come from the same ro
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Example:
-    """One of the jobs. `preview` holds its masked arguments."""
+    """One of the jobs, so that the operator can check that these are the right ones."""
 
     id: int
     task: str
@@ -31,7 +31,7 @@ class ParkedSummary:
     tasks: Sequence[tuple[str, str]]  # each task with its number of jobs, the most frequent first
     oldest_wait: str  # empty if no job is due yet
     examples: Sequence[Example]
-    note: str  # says so if the summary covers only some of the jobs
+    note: str
 
     def sentences(self) -> list[str]:
         """Return the summary for the command line."""
@@ -62,7 +62,7 @@ def summarize(ids: Sequence[int], *, partial: bool) -> ParkedSummary | None:
 
 
 def _jobs_per_task(rows: Sequence[Any]) -> list[tuple[str, str]]:
-    # A row's `nth` is the job's place among those of its task. `number` counts that task's jobs, and `total` all jobs.
+    # Every row repeats the number of its task's jobs and the total of all jobs, so one row per task is enough.
     task_rows = [row for row in rows if row.nth == 1]
     tasks = [(formatting.printable(row.task), formatting.number(row.number)) for row in task_rows]
     if other_jobs := rows[0].total - sum(row.number for row in task_rows):

@@ -28,14 +28,14 @@ class QueueView:
 
     @property
     def status(self) -> QueueStatus:
-        """Return the queue's state."""
+        """Return the most important state that applies. A paused queue is "paused" even if it also has no worker."""
         if self.stats.paused:
             return "paused"
         if not self.workers:
             return "no_worker" if self.has_jobs else "empty_no_worker"
         if self.stats.ready or self.stats.running:
             return "working"
-        # A queue is held up if none of its jobs is ready or running, although a parked one may be due.
+        # Nothing runs, but the queue is not idle if a parked job may be due.
         return "parked" if self.stats.is_held_up else "idle"
 
     @property
@@ -45,10 +45,9 @@ class QueueView:
 
     @property
     def drain_seconds(self) -> float | None:
-        """Return how long the jobs that are ready now will take at the current rate, or None if none is succeeding."""
-        successes_per_second = self.pace.succeeded
-        if self.stats.ready and self.status == "working" and successes_per_second:
-            return self.stats.ready.number / successes_per_second
+        """Return how long the ready jobs will take at the current successes per second, or None if there are none."""
+        if self.stats.ready and self.status == "working" and self.pace.succeeded:
+            return self.stats.ready.number / self.pace.succeeded
         return None
 
 

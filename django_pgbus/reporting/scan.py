@@ -4,7 +4,8 @@ Read the job tables from the highest id down, in steps that are bounded by rows,
 No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
 a table (the running jobs, a period, a batch, an event or a key, for example), the scan reads only those rows.
 
-The table that holds a job is called its *place*, such as "delayed" or "dead".
+The table that holds a job is called its *place*, such as "delayed" or "dead". Each step covers a *window* of the next jobs,
+whose size is the *reach*. PostgreSQL returns the *candidates* among them, and Python checks the text and the error group.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from time import monotonic
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django.db import OperationalError, transaction
@@ -34,25 +35,29 @@ from django_pgbus.reporting.masking import Code, Codes
 from django_pgbus.reporting.search_text import Matcher
 from django_pgbus.reporting.task_names import stored_names
 
-# The number of jobs that one step covers is its *reach*.
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
 MIN_STEP_ROWS: Final = 20
 STEP_SECONDS: Final = 0.1  # Steps grow or shrink to take about this long, so that a scan ends close to its deadline.
-MAX_GROWTH: Final = 8  # the factor by which the reach may grow from one step to the next
-MAX_SHRINKAGE: Final = 4
-MAX_FETCHED_ROWS: Final = 1_000  # per step of a text search
+MAX_GROWTH_FACTOR: Final = 8
+MAX_SHRINK_FACTOR: Final = 4
+MAX_FETCHED_ROWS: Final = 1_000
 MAX_FETCHED_BYTES: Final = 4 * 1024 * 1024
 MAX_INDEXED_ROWS: Final = 200_000  # A table with this many jobs in the period is scanned by id instead.
 MAX_LINKED_ROWS: Final = 50_000  # the same for a batch, an event, a key, a queue or a kind of job
 STEP_TIMEOUT_MS: Final = 1_000
 SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
-COMMIT_MARGIN: Final = timedelta(seconds=1)  # how long before its commit a job may have been given its timestamp
-RECENT: Final = timedelta(hours=1)  # A period that ended less than this long ago counts as ending now.
+COMMIT_MARGIN: Final = timedelta(seconds=1)  # A job gets its timestamp before its transaction commits.
+ABOUT_NOW: Final = timedelta(hours=1)
 INDEXED_BY_TIME: Final = (PARKED, DONE, DEAD)
 
 # For some places, the only ids that can match there, in ascending order. Any job can match in a place that is not listed.
 IdsByPlace = dict[str, list[int]]
+
+
+class _StepResult(NamedTuple):
+    matches: list[int]
+    stopped_early_at: int | None  # If a limit ended the step inside its window, the next one continues below this id.
 
 
 def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -> tuple[list[int], int | None]:
@@ -66,18 +71,17 @@ def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -
     places = sorted({STATES[state] for state in filter.states})
     ids: list[int] = []
     while True:
-        # `end` is the first id after the range, or None if the range has all remaining jobs.
-        end = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
-        scan = Scan(filter, before=end or MAX_JOB_ID, floor=start)
+        next_start = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
+        scan = Scan(filter, before=next_start or MAX_JOB_ID, min_id=start)
         while not scan.complete:
             ids += scan.run(MAX_STEP_ROWS, seconds)
         ids.sort()
 
         if len(ids) > wanted:
             return ids[:wanted], ids[wanted]
-        if end is None or len(ids) == wanted or monotonic() >= deadline:
-            return ids, end
-        start = end
+        if next_start is None or len(ids) == wanted or monotonic() >= deadline:
+            return ids, next_start
+        start = next_start
 
 
 class Scan:
@@ -85,23 +89,24 @@ class Scan:
     A search in progress. All jobs with an id of at least `before` have been covered.
 
     `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
-    that found all it wanted, both also include the rest of its last step. Ids below `floor` are not read.
+    that found all it wanted, both also include the rest of its last step.
     """
 
-    def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID, floor: int = 0) -> None:
+    def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID, min_id: int = 0) -> None:
         self.filter = filter
-        self.floor = floor
+        self.min_id = min_id
         self.before = before
         self.scanned = 0
         self.covered_to: datetime | None = None
 
-        # If the text is an id from another library, such as Celery, only the jobs with that id match.
-        self._external_jobs = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
+        # An operator may paste the id of a Celery task, chain or group. An index then names its jobs, so they are the only
+        # possible matches, and no job's contents are searched for the text.
+        self._jobs_with_external_id = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
         self.matcher: Matcher | None = None
-        self.event: UUID | None = None  # the event whose id is the text
-        if filter.text and not self._external_jobs:
+        self.typed_event_id: UUID | None = None
+        if filter.text and not self._jobs_with_external_id:
             self.matcher = Matcher(filter.text, phrase=filter.phrase)
-            self.event = event_stats.find_id(filter.text)
+            self.typed_event_id = event_stats.find_id(filter.text)
 
         self.states = _possible_states(filter)
         self.places = sorted({STATES[state] for state in self.states})
@@ -147,9 +152,9 @@ class Scan:
 
     def event_matches(self, limit: int) -> list[int]:
         """Return the matching jobs of the event that the text names, among those not yet covered. This uses an index."""
-        if self.event is None or self.filter.event not in (None, self.event):
+        if self.typed_event_id is None or self.filter.event not in (None, self.typed_event_id):
             return []
-        return Scan(replace(self.filter, text="", event=self.event), self.before).run(limit, STEP_SECONDS)
+        return Scan(replace(self.filter, text="", event=self.typed_event_id), self.before).run(limit, STEP_SECONDS)
 
     def _add_matches(self, ids: list[int], wanted: int, deadline: float, max_steps: int | None) -> None:
         """Take steps until a limit is reached. `ids` is extended in place, so that it survives a step that times out."""
@@ -171,21 +176,21 @@ class Scan:
         # A window that is not full has all jobs down to the lowest allowed id.
         low = window.low if window.number >= self._reach else lowest_allowed
 
-        ids, stopped_at = self._matches_from(low, wanted, restrictions)
-        if stopped_at is not None and len(ids) < wanted:
+        ids, stopped_early_at = self._matches_from(low, wanted, restrictions)
+        if stopped_early_at is not None and len(ids) < wanted:
             # The caller may stop here and report what was covered, so count only that part of the window.
-            window = self._window(stopped_at, restrictions)
+            window = self._window(stopped_early_at, restrictions)
 
-        self.complete = low <= self.floor and stopped_at is None
-        self.before = stopped_at or low
+        self.complete = low <= self.min_id and stopped_early_at is None
+        self.before = stopped_early_at or low
         self.scanned += window.number
         self.covered_to = window.enqueued_at or self.covered_to
         self._adjust_reach(covered_jobs=window.number, seconds=monotonic() - started)
         return ids
 
     def _possible_ids(self) -> IdsByPlace:
-        if self._external_jobs:
-            return dict.fromkeys(self.places, self._external_jobs)
+        if self._jobs_with_external_id:
+            return dict.fromkeys(self.places, self._jobs_with_external_id)
         return self._indexes.possible_ids()
 
     def _restrictions(self, possible_ids: IdsByPlace, reach: int) -> dict[str, str | None]:
@@ -204,7 +209,7 @@ class Scan:
         A step is given only the next `reach` possible ids of each place. If some of those jobs are gone, its window would
         extend further down, and pass over the possible ids that it was not given.
         """
-        lowest = self.floor
+        lowest = self.min_id
         for ids in possible_ids.values():
             uncovered = bisect_left(ids, self.before)
             if uncovered > self._reach:
@@ -215,8 +220,8 @@ class Scan:
         """Count up to `reach` uncovered jobs down to `low`. Read their `number` and the oldest's id and time."""
         return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._reach, **restrictions)
 
-    def _matches_from(self, low: int, wanted: int, restrictions: dict[str, str | None]) -> tuple[list[int], int | None]:
-        """Return up to `wanted` matches down to `low`, and the last id examined if a limit ended the step before `low`."""
+    def _matches_from(self, low: int, wanted: int, restrictions: dict[str, str | None]) -> _StepResult:
+        """Return up to `wanted` matches among the uncovered jobs down to `low`."""
         # A text and an error group are checked after the query, so not every fetched row will match.
         limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
         rows = self._candidates(low, self.before, limit, restrictions)
@@ -226,17 +231,17 @@ class Scan:
             if self._contains_text(row):
                 ids.append(row.id)
                 if len(ids) == wanted:
-                    return ids, row.id
+                    return _StepResult(ids, stopped_early_at=row.id)
 
-        # `bytes` is the running total of the rows' sizes.
+        # A query that reached either limit may have left out older candidates. The last row's `bytes` sums up all rows.
         if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES):
-            return ids, rows[-1].id
-        return ids, None
+            return _StepResult(ids, stopped_early_at=rows[-1].id)
+        return _StepResult(ids, stopped_early_at=None)
 
     def _contains_text(self, row: Any) -> bool:
         if self.matcher is None:
             return True
-        if self.event and row.event_id == self.event:
+        if self.typed_event_id and row.event_id == self.typed_event_id:
             return True
         return self.matcher.matches(row)
 
@@ -250,17 +255,14 @@ class Scan:
     def _adjust_reach(self, *, covered_jobs: int, seconds: float) -> None:
         """Choose the reach with which the next step should take `STEP_SECONDS`, at the speed of the last one."""
         affordable = int(covered_jobs * STEP_SECONDS / max(seconds, 1e-6))
-        at_least = max(self._reach // MAX_SHRINKAGE, MIN_STEP_ROWS)
-        at_most = min(self._reach * MAX_GROWTH, MAX_STEP_ROWS)
+        at_least = max(self._reach // MAX_SHRINK_FACTOR, MIN_STEP_ROWS)
+        at_most = min(self._reach * MAX_GROWTH_FACTOR, MAX_STEP_ROWS)
         self._reach = min(max(affordable, at_least), at_most)
 
     def _candidates(self, low: int, before: int, limit: int, restrictions: dict[str, str | None]) -> list[Any]:
         """Fetch the newest jobs with `low` <= id < `before` that meet the exact filters and may contain the text."""
         filter = self.filter
         matcher = self.matcher
-        # PostgreSQL can rule out a job by its text only if an earlier step has met its code, and learned what is secret.
-        known_code = matcher.codes if matcher else Codes()
-        code_without_secrets = {key: code for key, code in known_code.items() if code.plain}
         return scan_sql.CANDIDATES.rows(
             places=self.places,
             states=self.states,
@@ -271,7 +273,7 @@ class Scan:
             worker=filter.worker,
             since=filter.since,
             until=filter.until,
-            or_when=filter.or_when,
+            or_when=filter.or_when,  # An action must still find a job that has failed again since `until`.
             exception=filter.exception,
             name=filter.name,
             reason=filter.reason,
@@ -281,16 +283,29 @@ class Scan:
             batch=filter.batch,
             event=filter.event,
             kind=filter.kind,
+            # A job may contain the text if it matches the patterns, or if the text is its own id or its event's.
             patterns=matcher.patterns if matcher else [],
             id=matcher.id if matcher else None,
-            named_event=self.event,
-            plain=list(code_without_secrets),
-            parameters=[_searchable_parameters(code) for code in code_without_secrets.values()],
-            hidden=[key for key, code in known_code.items() if not code.importable],
+            named_event=self.typed_event_id,
             limit=limit,
             max_bytes=MAX_FETCHED_BYTES,
+            **_where_patterns_apply(matcher.codes if matcher else Codes()),
             **restrictions,
         )
+
+
+def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
+    """
+    Tell PostgreSQL for which tasks and handlers it may rule out jobs by the text. `codes` are those that the scan has met.
+
+    It must never search a secret. So it searches the whole job if the code has none (`plain`), and only names and exception
+    classes if the code cannot be imported (`hidden`). It returns every other job, for Python to mask and then search.
+    """
+    return {
+        "plain": [key for key, code in codes.items() if code.has_no_secrets],
+        "parameters": [_searchable_parameters(code) for code in codes.values() if code.has_no_secrets],
+        "hidden": [key for key, code in codes.items() if not code.importable],
+    }
 
 
 def _searchable_parameters(code: Code) -> str:
@@ -361,7 +376,7 @@ class _Indexes:
                 ids[MESSAGES] = sorted(running_ids)
 
         # A period without a start that ends about now, as that of an action does, holds nearly every job.
-        if self._filter.since or (self._filter.until and self._filter.until < datetime.now(UTC) - RECENT):
+        if self._filter.since or (self._filter.until and self._filter.until < datetime.now(UTC) - ABOUT_NOW):
             ids |= self._in_period(self._filter.since, self._places)
         return ids
 
@@ -403,5 +418,5 @@ class _Indexes:
             return {}
         row = scan_sql.IN_PERIOD.row(places=places, since=since, until=self._filter.until, limit=MAX_INDEXED_ROWS)
         self._period_read_at = row.now
-        ids_by_place = {place: getattr(row, place) for place in places}  # The row has an array for each place.
+        ids_by_place = {place: getattr(row, place) for place in places}
         return {place: sorted(ids) for place, ids in ids_by_place.items() if len(ids) < MAX_INDEXED_ROWS}

@@ -244,9 +244,9 @@ _SEARCHED_MESSAGE_KEYS = """
          THEN (SELECT string_agg(key, ' ') FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive') END
 """
 
-# Two kinds of jobs of plain code pass whatever the text is. One has \u escapes in its JSON, which the patterns would miss
-# and which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
-_PLAIN_JOB_MAY_CONTAIN_TEXT = rf"""
+# Even if the code declares nothing sensitive, two kinds of jobs always pass. One has \u escapes in its JSON, which the
+# patterns would miss and which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
+_JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT = rf"""
     CASE
         WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
              OR strpos(job.payload::text, '"sensitive":') > 0 THEN true
@@ -258,18 +258,18 @@ _PLAIN_JOB_MAY_CONTAIN_TEXT = rf"""
     END
 """
 # Without the code, nothing tells what is secret, so only the job's names and its exception classes are searched.
-_HIDDEN_JOB_MAY_CONTAIN_TEXT = """
+_JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT = """
     concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
     ~ ALL (%(patterns)s::text[])
 """
-# `id` and `named_event` are set if the text is the id of a job or an event. `plain` code declares nothing sensitive, and
-# `hidden` code cannot be imported. Any other job passes, because only Python can mask it and then look for the text.
+# A job passes if the text is its own id or its event's. So does one whose code may have secrets, because only Python can
+# mask it and then look for the text.
 _MAY_CONTAIN_TEXT = f"""
     CASE
         WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true
         WHEN job.event_id = %(named_event)s::uuid THEN true
-        WHEN code.key = ANY (%(plain)s::text[]) THEN {_PLAIN_JOB_MAY_CONTAIN_TEXT}
-        WHEN code.key = ANY (%(hidden)s::text[]) THEN {_HIDDEN_JOB_MAY_CONTAIN_TEXT}
+        WHEN code.key = ANY (%(plain)s::text[]) THEN {_JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT}
+        WHEN code.key = ANY (%(hidden)s::text[]) THEN {_JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT}
         ELSE true
     END
 """

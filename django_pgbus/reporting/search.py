@@ -74,7 +74,7 @@ def find(
 
     wanted = room + 1  # One more match than fits tells whether there is a next page.
     if typed_id is not None:
-        wanted += 1
+        wanted += 1  # The scan may return the job that is left out.
     ids = [id for id in scan.run(wanted, seconds, steps) if id != typed_id]
     has_more_matches = len(ids) > room
     if is_first_page and len(ids) < room and not scan.complete:
@@ -92,7 +92,7 @@ def find(
     else:
         next_cursor = str(scan.before)
         covered_to = scan.covered_to
-    return Found(jobs=jobs, cursor=next_cursor, scanned=scan.scanned, covered_to=covered_to, event=scan.event)
+    return Found(jobs=jobs, cursor=next_cursor, scanned=scan.scanned, covered_to=covered_to, event=scan.typed_event_id)
 
 
 def _read_jobs(ids: list[int], scan: Scan) -> list[ListedJob]:

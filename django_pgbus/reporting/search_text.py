@@ -37,7 +37,7 @@ from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
 
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
-MAX_PRESELECTED_WORDS: Final = 4  # the longest ones
+MAX_PRESELECTED_WORDS: Final = 4
 TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
 
 # A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
@@ -47,8 +47,7 @@ _FRAMES: Final = re.compile(
 )
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
-# The text ends with the value of a pair, as `refused id=42` and `{"id": 42` do.
-_ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')
+_ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')  # `refused id=42` or `{"id": 42`
 # Inside a longer string, a name or value ends where its word or number does: "id=42" is not in "id=42.5" or "old_id=42".
 _NAME_START: Final = r"(?<!\w)"
 _VALUE_END: Final = r"(?![.@-]?\w)"
@@ -83,7 +82,9 @@ class Matcher:
         if not is_json and "\\" not in text and (ending := _LAST_CHARACTERS.search(text)):
             # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
             self.patterns.append(_sql_pattern(ending[0]))
-        if self._words:
+        if (
+            self._words
+        ):  # All patterns must match, so each also accepts a job that has the whole text instead of the word.
             self.patterns += [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
         else:
             self.patterns.append(self._whole.pattern)
@@ -120,7 +121,7 @@ def _searchable_parts(job: Any, code: Code) -> Iterator[Part]:
         yield from _arguments(code, payload)
         if code.kind == "handler":
             yield from _event_id_and_headers(job.payload, payload)
-    elif code.plain:  # The payload is malformed, but its code declares nothing sensitive.
+    elif code.has_no_secrets:  # The payload is malformed, but the keys and errors are safe to search.
         secrets = []
     else:
         return  # The secrets are unknown, and the keys and error messages may quote them.
@@ -138,7 +139,7 @@ def _arguments(code: Code, payload: MaskedPayload) -> Iterator[Part]:
     args, kwargs = arguments_of(code, payload)
     yield from _values_and_pairs([args, kwargs])
     # A positional argument is also found by its parameter's name, unless a decorator may have shifted the positions.
-    if code.kind == "task" and not has_injected_arguments(code.found, args, kwargs):
+    if code.kind == "task" and not has_injected_arguments(code.imported, args, kwargs):
         yield from zip(code.parameters, args, strict=False)
 
 
@@ -160,7 +161,7 @@ def _keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[str]:
     if job.message_keys:
         # A workflow may have built a message key from the value of a sensitive step.
         secret_step_values = step_secrets(job.id, SensitiveSteps.of(code.sensitive))
-        if secret_step_values is not None:  # None means that they are too large to search for.
+        if secret_step_values is not None:  # Otherwise they are too large to mask, and the keys are not searched.
             yield from map(key_masker([*secrets, *secret_step_values]), job.message_keys)
 
 
@@ -212,7 +213,7 @@ class _Term:
                 continue
 
             name, value = part
-            if not self._pairs:
+            if not self._pairs:  # The term may be a part of a pair, such as `order_id=`.
                 if any(map(self._regex.search, _spellings(name, value))):
                     return True
             # Compare the name first, so that only the values of those names are converted to text.
@@ -261,7 +262,7 @@ def _cases(character: str) -> list[str]:
 
 
 def _spellings(name: str, value: Any) -> Iterator[str]:
-    """Yield a job's pair as a preview shows it, for texts such as `order_id=` that are not a complete pair."""
+    """Yield a job's pair as an operator may have seen it: `user=ann` and `user="ann"`."""
     if value is MASK or isinstance(value, (list, dict)):
         yield name
         return
@@ -274,7 +275,7 @@ def _folded(name: str, value: Any) -> tuple[str, str]:
     """Return a pair in the form in which it is compared, which ignores case."""
     try:
         return name.casefold(), _as_text(value).casefold()
-    except RecursionError:  # The value is nested too deeply.
+    except RecursionError:
         return name.casefold(), ""
 
 

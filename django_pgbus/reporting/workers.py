@@ -17,12 +17,12 @@ from django_pgbus.reporting import job_status, workers_sql
 Recovery = Literal["no_jobs", "no_workers", "unserved", "paused", "rerun"]
 
 MAX_JOBS_PER_WORKER: Final = 10
-MAX_LISTED_JOBS: Final = 2_000  # over all workers; when it is reached, every worker lists fewer jobs
+MAX_JOBS_OF_ALL_WORKERS: Final = 2_000  # When it is reached, every worker lists fewer jobs.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunningJob:
-    """A leased job. `seconds` is the time since the claim. `job_status.describe_running()` returns its status."""
+    """A leased job, with the fields that `job_status.describe_running()` needs."""
 
     id: int
     worker: UUID
@@ -73,13 +73,17 @@ def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs
 
     may_have_more = len(ids) >= MAX_COUNT
     jobs_by_worker: dict[UUID, WorkerJobs] = {}
-    # Each row is one job. It also repeats the `number` and the `queues` of all the jobs of its worker.
-    for row in workers_sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=MAX_LISTED_JOBS):
+    for row in _longest_held(ids, per_worker=per_worker, in_total=MAX_JOBS_OF_ALL_WORKERS):
         if row.worker not in jobs_by_worker:
             count = Count(row.number, more=may_have_more)
             jobs_by_worker[row.worker] = WorkerJobs(jobs=[], count=count, queues=tuple(row.queues))
         jobs_by_worker[row.worker].jobs.append(_running_job(row))
     return jobs_by_worker
+
+
+def _longest_held(ids: list[int], *, per_worker: int, in_total: int) -> list[Any]:
+    """Return a row for each job. It also has the number and the queues of all of its worker's jobs among `ids`."""
+    return workers_sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=in_total)
 
 
 def _running_job(row: Any) -> RunningJob:
@@ -99,7 +103,6 @@ def abandoned_ids(ids: Collection[int]) -> frozenset[int]:
     """Return those of the jobs that are held by an unresponsive worker, which cannot receive a request to stop them."""
     if not ids:
         return frozenset()
-    # Both limits are high enough for the statement to return every one of the jobs that is leased.
-    jobs = workers_sql.BY_WORKER.rows(ids=sorted(ids), most=len(ids), limit=len(ids))
+    jobs = _longest_held(sorted(ids), per_worker=len(ids), in_total=len(ids))
     snapshot = job_status.read_snapshot()
     return frozenset(job.id for job in jobs if job_status.is_abandoned(job, snapshot))

@@ -102,7 +102,7 @@ def test_the_query_counts_do_not_grow_with_holders_or_tasks(admin_client):
 def test_a_search_ranks_its_matches_before_it_cuts_them(monkeypatch, waits_for, kind, reach):
     monkeypatch.setattr(key_names, "MAX_KEYS", 2)
     monkeypatch.setattr(locks_command, "MAX_KEYS", 2)
-    monkeypatch.setattr(key_names, "MAX_SEARCHED_KEYS", reach)
+    monkeypatch.setattr(key_names, "MAX_SEARCHED_KEYS_PER_KIND", reach)
     for key, jobs in {"order-1": 1, "order-2": 1, "order-3": 2, "order-4": 3, "other": 4}.items():
         UniquenessKeyFactory(key=key)
         BlockedExecutionFactory.create_batch(jobs, key=key, waits_for=waits_for)

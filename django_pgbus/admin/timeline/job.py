@@ -26,7 +26,7 @@ from django_pgbus.admin.timeline.steps import step_rows
 from django_pgbus.conf import database
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.external import MAX_MEMBERS
+from django_pgbus.reporting.external import MAX_SHOWN_CANVAS_JOBS
 from django_pgbus.reporting.job import MAX_NEIGHBOURS
 
 MAX_ARGUMENT_CHARACTERS: Final = 300
@@ -61,13 +61,13 @@ def _ended_at(job: Any) -> datetime | None:
 
 def _canvas_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members:
     """Return the job's neighbours in its Celery canvas, and the first dead letters of that canvas wherever they are."""
-    ids = job.view.canvas  # at most `MAX_MEMBERS`, oldest first
+    ids = job.view.canvas  # at most `MAX_SHOWN_CANVAS_JOBS`, oldest first
     position = ids.index(job.pk)
     neighbour_ids = ids[max(position - MAX_NEIGHBOURS, 0) : position + MAX_NEIGHBOURS + 1]
     dead_ids = DeadLetter.objects.using(database()).filter(pk__in=ids).order_by("pk").values_list("pk", flat=True)
     rows = job_rows(page, request, [*neighbour_ids, *dead_ids[:MAX_NEIGHBOURS]], job.situation)
 
-    total = formatting.count(Count(len(ids), more=len(ids) >= MAX_MEMBERS))
+    total = formatting.count(Count(len(ids), more=len(ids) >= MAX_SHOWN_CANVAS_JOBS))
     note = gettext("Jobs of this Celery canvas: %(shown)s of %(total)s") % {"shown": len(rows), "total": total}
     return Members({id: rows[id] for id in sorted(rows)}, note)
 

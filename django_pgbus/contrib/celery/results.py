@@ -128,7 +128,7 @@ class Source(NamedTuple):
 def follow(given: object) -> Followed | None:
     """Return the tasks of a Celery id, an `AsyncResult` or a `GroupResult`, or None for anything else. Run no query."""
     if isinstance(given, str) and get_settings().CELERY_APP:
-        return Followed(Source(configured_app()), (given,), (given,), is_expected=bool(_UUID.fullmatch(given)))
+        return Followed(Source(configured_app()), (given,), (given,), may_be_sent_later=bool(_UUID.fullmatch(given)))
     if not isinstance(given, AsyncResult | ResultSet):
         return None
     tasks, last = _tasks(given, with_parents=True), _tasks(given, with_parents=False)

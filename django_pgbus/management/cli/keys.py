@@ -54,7 +54,7 @@ def _read_reference(options: Options) -> str:
         return reference
 
     # A misspelt key must fail, or the operator would believe that the real key changed.
-    similar_keys = _keys_in_use(Search.of(text, any_part=True))
+    similar_keys = _keys_in_use(Search.of(text, match_any_part=True))
     hint = inputs.suggestion(text, (key.reference for key in similar_keys))
     message = f"This key is not in use. {hint or '`pgbus locks --search TEXT --json` finds keys and their references.'}"
     if "force" in options:  # Not every subcommand has this option.

@@ -20,7 +20,7 @@ from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
-MAX_NEIGHBOURS: Final = 20  # the links of a chain that are listed on each side of the job
+MAX_NEIGHBOURS: Final = 20  # on each side of the job
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,16 +52,15 @@ def first_failed(members: Sequence[Any]) -> int | None:
 
 def links_around(chain: links.StoredChain, members: Sequence[Any], secrets: list[Any] | None) -> list[ShownLink]:
     """Return the link of the job that stores `chain`, and its neighbours. `secrets` are that job's, or None if unknown."""
-    here = chain.position
     members_by_id = {member.id: member for member in members}
-    last_enqueued = max((index for index, id in enumerate(chain.ids) if id in members_by_id), default=here)
-    start = max(0, here - MAX_NEIGHBOURS)
-    end = min(len(chain.ids), here + MAX_NEIGHBOURS + 1)
+    last_enqueued = max((index for index, id in enumerate(chain.ids) if id in members_by_id), default=chain.position)
+    start = max(0, chain.position - MAX_NEIGHBOURS)
+    end = min(len(chain.ids), chain.position + MAX_NEIGHBOURS + 1)
 
     shown_links = []
     for index in range(start, end):
         id = chain.ids[index]
-        later_link = chain.remaining[index - here - 1] if index > here else None
+        later_link = chain.remaining[index - chain.position - 1] if index > chain.position else None
         if member := members_by_id.get(id):
             task = member.task
             state = member.state

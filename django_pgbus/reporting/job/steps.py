@@ -26,11 +26,11 @@ from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
 
-PAGE_SIZE: Final = 50  # steps
-STEP_GROUPS: Final = 20  # about how many groups sum up the steps outside the page
+PAGE_SIZE: Final = 50
+STEP_GROUPS: Final = 20
 # A page leaves out larger values instead of cutting them, because a secret that is cut in two might not be recognized.
 MAX_LISTED_BYTES: Final = 2_000
-MAX_SECRET_BYTES: Final = 256 * 1024  # the most bytes of sensitive step values that are searched for in other values
+MAX_SECRET_BYTES: Final = 256 * 1024  # Beyond this, a job's secrets count as unknown.
 EVERY_STEP: Final = SensitiveSteps.of(["step:*"])
 
 
@@ -121,11 +121,13 @@ def groups_around(
     return [replace(group, name=mask_name(group.name)) for group in groups]
 
 
-def step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
+def step_secrets(id: int, sensitive_steps: SensitiveSteps) -> tuple[Any, ...] | None:
     """Return the values of a job's sensitive steps, or None if they are too large to search for."""
-    if not hidden:
+    if not sensitive_steps:
         return ()
-    stored_values = stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES)
+    stored_values = stats.values(
+        id, names=sensitive_steps.names, prefixes=sensitive_steps.prefixes, max_bytes=MAX_SECRET_BYTES
+    )
     return None if stored_values is None else tuple(map(decode_result, stored_values))
 
 

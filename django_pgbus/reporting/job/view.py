@@ -68,7 +68,7 @@ class JobView(Contents):
 
     @property
     def status(self) -> DisplayStatus:
-        """Return the job's status and the reason for it."""
+        """Return the same status that the job has in a list."""
         return job_status.describe_job(self.job, self.snapshot)
 
     @property
@@ -88,7 +88,7 @@ class JobView(Contents):
     @cached_property
     def _canvas_jobs(self) -> list[int]:
         foreign_job = external.describe(self.job.payload)
-        return external.canvas_jobs(foreign_job.id, *foreign_job.canvases) if foreign_job else []
+        return external.canvas_jobs(foreign_job.id, *foreign_job.canvas_ids) if foreign_job else []
 
     @cached_property
     def canvas(self) -> list[int]:
@@ -96,14 +96,14 @@ class JobView(Contents):
         if not self._canvas_jobs:
             return []
         nearest_first = sorted({self.job.id, *self._canvas_jobs}, key=lambda id: abs(id - self.job.id))
-        return sorted(nearest_first[: external.MAX_MEMBERS])
+        return sorted(nearest_first[: external.MAX_SHOWN_CANVAS_JOBS])
 
     @property
     def named_arguments(self) -> list[tuple[str, Any]]:
         """Return a task's masked arguments with their names. Those that have no known name come together as "*args"."""
         args, kwargs = arguments_of(self.code, self._masked) if self._masked else ([], {})
         # If a decorator adds arguments, a position does not tell which parameter receives the value.
-        names = [] if has_injected_arguments(self.code.found, args, kwargs) else self.code.parameters
+        names = [] if has_injected_arguments(self.code.imported, args, kwargs) else self.code.parameters
 
         arguments: list[tuple[str, Any]] = list(zip(names, args, strict=False))
         if unnamed := args[len(names) :]:
@@ -170,14 +170,13 @@ class JobView(Contents):
             return None
 
     @cached_property
-    def _members(self) -> list[Any]:
-        """Return the id, task and state of each existing job of this job's chain or Celery canvas."""
+    def _chain_or_canvas_members(self) -> list[Any]:
         return chains.read_members(self._chain.ids if self._chain else self._canvas_jobs)
 
     @property
     def failed_member(self) -> int | None:
         """Return the id of the job at which this job's chain or canvas has failed, unless that is this job."""
-        failed = chains.first_failed(self._members)
+        failed = chains.first_failed(self._chain_or_canvas_members)
         return None if failed == self.job.id else failed
 
     @property
@@ -193,7 +192,7 @@ class JobView(Contents):
         """Return the links around the job and the length of its chain. There are none if the chain is malformed."""
         if self._chain is None:
             return [], 0
-        return chains.links_around(self._chain, self._members, self.secrets), len(self._chain.ids)
+        return chains.links_around(self._chain, self._chain_or_canvas_members, self.secrets), len(self._chain.ids)
 
 
 def read_job(id: int, step: int | None = None) -> JobView | None:
