@@ -50,22 +50,22 @@ class RefusedError(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Confirmation:
-    """What the operator is asked, on a page or in a terminal."""
+    """What the operator is asked, on a page or in a terminal. The first five fields are shown in this order."""
 
     title: Text
-    warning: Text = ""  # What the action does, and what is lost.
-    stands: Text = ""  # How things stand now, such as a queue's job counts.
-    aside: Text = ""  # A note below those two paragraphs.
+    warning: Text = ""
+    situation: Text = ""  # such as "Now: 3 ready, 1 running, 0 delayed."
+    aside: Text = ""
     button: Text = ""  # Without a button, the action cannot be confirmed.
-    destroys: bool = False  # Styles the button as dangerous.
-    stern: bool = False  # Highlights the warning.
+    destroys: bool = False
+    highlights_warning: bool = False
     key: str = ""  # A masked key to show, if the title does not name the object.
     hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
-    type_number: int | None = None  # The number of jobs, which the operator must type in the admin.
-    cancel_instead: Sequence[int] = ()  # The jobs that the operator is offered to cancel instead.
-    parked: ParkedSummary | None = None  # The parked jobs that the action would discard.
+    number_to_type: int | None = None
+    cancel_instead: Sequence[int] = ()
+    parked: ParkedSummary | None = None
     template: str = "confirm.html"
-    context: Data = field(default_factory=dict)  # More for the template, such as `criteria` and `choices`.
+    context: Data = field(default_factory=dict)  # such as the template's `criteria` and `choices`
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ class Operator:
     by: str
 
     def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
-        """Write one log entry about the object."""
+        """Do nothing, because a command keeps no log. The admin's subclass writes a `LogEntry`."""
 
     def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
         """
@@ -112,10 +112,10 @@ class Action(ABC):
     Each of the three may raise RefusedError.
     """
 
-    name: str  # of the admin's route
+    name: str
     label: Text
-    permissions: tuple[str, ...]  # The admin requires all of them.
-    gone: Text = ""  # The message if `find` returns None.
+    permissions: tuple[str, ...]
+    not_found_message: Text = ""
 
     @abstractmethod
     def find(self, query: Data) -> Any:
@@ -145,7 +145,7 @@ class Action(ABC):
         """Return the object that `find` returns, or raise RefusedError."""
         target = self.find(query)
         if target is None:
-            raise RefusedError(self.gone)
+            raise RefusedError(self.not_found_message)
         return target
 
 
@@ -169,7 +169,7 @@ class JSONField(Field):
         self.kind = kind
 
     def to_python(self, value: Any) -> Any:
-        """Return the parsed value."""
+        """Parse the text when Django cleans the form. An empty field gives an empty array or object, or None."""
         return parse_json(value, self.kind)
 
 

@@ -64,7 +64,7 @@ class EnqueueForm(forms.Form):
     )
 
     def clean_task(self) -> AnyTask:
-        """Import the task."""
+        """Replace the dotted path with its task, so that `carry_out()` gets one that pgbus can enqueue."""
         path = self.cleaned_data["task"]
         try:
             task = find_task(path)
@@ -92,10 +92,10 @@ class Enqueue(Action):
     name = "enqueue"
     label = _("Enqueue")
     permissions = ("pgbus.view_message", "pgbus.enqueue_task")
-    gone = _('No task can be enqueued here. List the allowed tasks in PGBUS["ENQUEUEABLE_TASKS"].')
+    not_found_message = _('No task can be enqueued here. List the allowed tasks in PGBUS["ENQUEUEABLE_TASKS"].')
 
     def find(self, query: Data) -> EnqueueRequest | None:
-        """Return the request, or None if it allows no task."""
+        """Return the request, or None if the project lists no task that may be enqueued by hand."""
         if query["allowed"] == ():
             return None
         return EnqueueRequest(allowed_tasks=query["allowed"], task_options=query.get("options", {}))
@@ -109,7 +109,7 @@ class Enqueue(Action):
         return form
 
     def ask(self, request: EnqueueRequest) -> Confirmation:
-        """Return the confirmation."""
+        """Ask in general terms, because the operator enters the task on the same page."""
         return Confirmation(
             title=_("Enqueue a task"),
             warning=_("This enqueues one job with the arguments that you enter."),

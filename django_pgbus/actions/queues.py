@@ -42,7 +42,7 @@ class QueueAction(Action):
     """An action on the queue `name`. With `force`, the queue need not have been used yet."""
 
     permissions = ("pgbus.view_queuestate", "pgbus.pause_queue")
-    corrects_case = True  # Whether "Mail" may stand for the queue "mail".
+    corrects_case = True
 
     def find(self, query: Data) -> Any:
         """Return the queue's name. A misspelt name must fail, or the operator would believe that the real queue changed."""
@@ -83,7 +83,7 @@ class Pause(QueueAction):
     label = _("Pause")
 
     def form(self, queue_name: str, data: Data | None) -> PauseForm:
-        """Return the form for the end of the pause."""
+        """Let the operator enter a duration or a time at which the pause ends by itself."""
         return PauseForm(data)
 
     def ask(self, queue_name: str) -> Confirmation:
@@ -100,7 +100,7 @@ class Pause(QueueAction):
                 "Workers will stop taking jobs from this queue within a second. Running jobs will finish. All other "
                 "jobs will wait until the queue is resumed."
             ),
-            stands=_describe_counts(operations.queue_contents(queue_name)),
+            situation=_describe_counts(operations.queue_contents(queue_name)),
             aside=aside,
             button=_("Pause queue"),
             context={"notes": _slot_notes(queue_name)},
@@ -176,22 +176,22 @@ def _describe_counts(contents: QueueContents) -> str:
 
 
 class Resume(QueueAction):
-    """Resume a queue."""
+    """End a queue's pause, whether or not it would end by itself."""
 
     name = "resume"
     label = _("Resume")
 
     def ask(self, queue_name: str) -> Confirmation:
-        """Return the confirmation."""
+        """Show how many jobs the workers will find."""
         return Confirmation(
             title=gettext("Resume queue %(queue)s?") % {"queue": queue_name},
             warning=_("Workers will start taking jobs from this queue again immediately."),
-            stands=_describe_counts(operations.queue_contents(queue_name)),
+            situation=_describe_counts(operations.queue_contents(queue_name)),
             button=_("Resume queue"),
         )
 
     def carry_out(self, queue_name: str, data: Data, log: Operator) -> Result:
-        """Resume the queue."""
+        """Resume the queue. If it was not paused, nothing is logged and the command still succeeds."""
         resume = partial(operations.resume_queue, queue_name, log.by)
         was_paused = log.change(_logged_as(queue_name), resume, gettext("Resumed."))
         text = gettext("Queue %(queue)s was resumed.") if was_paused else gettext("Queue %(queue)s was not paused.")
@@ -212,7 +212,7 @@ class Purge(QueueAction):
     corrects_case = False  # A guess must not decide which jobs are lost.
 
     def find(self, query: Data) -> QueueContents:
-        """Return the queue's job counts."""
+        """Return the queue's job counts, which both the question and the result quote."""
         return operations.queue_contents(super().find(query))
 
     def ask(self, contents: QueueContents) -> Confirmation:
@@ -238,13 +238,13 @@ class Purge(QueueAction):
         return Confirmation(
             title=gettext("Purge queue %(queue)s?") % params,
             warning=" ".join([warning, *loss_warnings]),
-            stern=bool(loss_warnings),
-            stands=_describe_counts(contents),
+            highlights_warning=bool(loss_warnings),
+            situation=_describe_counts(contents),
             aside=self.parked_note(contents),
             button=ngettext("Purge %(number)s job", "Purge %(number)s jobs", total.number)
             % {"number": formatting.count(total)},
             destroys=True,
-            type_number=total.shown,
+            number_to_type=total.shown,
         )
 
     def batches(

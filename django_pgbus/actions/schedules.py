@@ -23,7 +23,7 @@ from django_pgbus.tasks.lookup import task_at
 if TYPE_CHECKING:
     from django_pgbus.schedules.models import Schedule
 
-MAX_COMPARED_NAMES: Final = 10_000  # The most schedules whose names are compared with one that has no exact match.
+MAX_COMPARED_NAMES: Final = 10_000
 
 
 @dataclass(kw_only=True)
@@ -32,8 +32,8 @@ class ScheduleAction(Action):
     An action on the schedule that the query's `name` names.
 
     perform: takes the schedule and the operator's name, makes the change, and returns fields for the JSON document.
-    done, logged: the message for the operator and the text of the admin log entry. Both may use those fields.
-    applies_to: whether the admin shows the action's button for a schedule.
+        `done_message` and `log_text` may use them as placeholders.
+    applies_to: only decides whether the admin shows a button. `perform` makes its own checks.
     """
 
     name: str
@@ -41,8 +41,8 @@ class ScheduleAction(Action):
     label: Text
     question: Text
     warning: Text
-    done: Text
-    logged: Text = ""
+    done_message: Text
+    log_text: Text = ""
     perform: Callable[[Schedule, str], dict[str, Any]]
     applies_to: Callable[[Schedule], bool] = lambda schedule: True
     destroys: bool = False
@@ -60,7 +60,7 @@ class ScheduleAction(Action):
             raise RefusedError(gettext("No such schedule: %(reason)s") % {"reason": error}) from None
 
     def ask(self, schedule: Schedule) -> Confirmation:
-        """Return the confirmation."""
+        """Put the schedule's name, with control characters escaped, into the question."""
         title = self.question % {"name": formatting.printable(schedule.name)}
         return Confirmation(title=title, warning=self.warning, button=self.label, destroys=self.destroys)
 
@@ -71,8 +71,8 @@ class ScheduleAction(Action):
                 document = {"schedule": schedule.name, **self.perform(schedule, log.by)}
             except ScheduleDoesNotExist:
                 raise RefusedError(gettext("The schedule no longer exists.")) from None
-            log(schedule, self.logged % document, deleted=self.destroys)
-        return Result(self.done % {**document, "name": formatting.printable(schedule.name)}, document=document)
+            log(schedule, self.log_text % document, deleted=self.destroys)
+        return Result(self.done_message % {**document, "name": formatting.printable(schedule.name)}, document=document)
 
 
 def _pause(schedule: Schedule, by: str) -> dict[str, Any]:
@@ -109,8 +109,8 @@ PAUSE: Final = ScheduleAction(
     label=_("Pause"),
     question=_("Pause schedule %(name)s?"),
     warning=_("No jobs are enqueued until the schedule is resumed. Jobs that are already enqueued still run."),
-    done=_("Paused schedule %(name)s."),
-    logged=_("Paused."),
+    done_message=_("Paused schedule %(name)s."),
+    log_text=_("Paused."),
     perform=_pause,
     applies_to=lambda schedule: schedule.paused_at is None,
 )
@@ -120,8 +120,8 @@ RESUME: Final = ScheduleAction(
     label=_("Resume"),
     question=_("Resume schedule %(name)s?"),
     warning=_("The schedule continues at its next scheduled time. Runs missed during the pause are skipped."),
-    done=_("Resumed schedule %(name)s."),
-    logged=_("Resumed."),
+    done_message=_("Resumed schedule %(name)s."),
+    log_text=_("Resumed."),
     perform=_resume,
     applies_to=lambda schedule: schedule.paused_at is not None,
 )
@@ -131,8 +131,8 @@ RUN: Final = ScheduleAction(
     label=_("Run now"),
     question=_("Run schedule %(name)s now?"),
     warning=_("One extra job is enqueued, even if the schedule is paused or its previous job is unfinished."),
-    done=_("Enqueued job %(id)s of schedule %(name)s."),
-    logged=_("Enqueued job %(id)s."),
+    done_message=_("Enqueued job %(id)s of schedule %(name)s."),
+    log_text=_("Enqueued job %(id)s."),
     perform=_run,
 )
 DELETE: Final = ScheduleAction(
@@ -141,7 +141,7 @@ DELETE: Final = ScheduleAction(
     label=_("Delete"),
     question=_("Delete schedule %(name)s?"),
     warning=_("This cannot be undone. Jobs that are already enqueued still run."),
-    done=_("Deleted schedule %(name)s."),
+    done_message=_("Deleted schedule %(name)s."),
     perform=_delete,
     # A schedule that was declared in code can be deleted only after it has been removed from the code.
     applies_to=lambda schedule: schedule.declared_by is None or schedule.removed_at is not None,

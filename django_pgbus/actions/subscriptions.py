@@ -20,10 +20,10 @@ class Unbind(Action):
     name = "unbind"
     permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
     label = _("Unbind")
-    gone = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
+    not_found_message = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
 
     def find(self, query: Data) -> Subscription | None:
-        """Return the subscription, or None if it no longer exists."""
+        """Look up a query such as `handler=shop.handlers.mail&pattern=order.*`."""
         handler = query.get("handler", "")
         pattern = query.get("pattern", "")
         if "\x00" in handler + pattern:  # PostgreSQL rejects this character.
@@ -32,7 +32,7 @@ class Unbind(Action):
         return rows.filter(handler=handler, pattern=pattern).first()
 
     def ask(self, subscription: Subscription) -> Confirmation:
-        """Return the confirmation."""
+        """Warn that a subscription that is still in the code comes back."""
         params = _text_params(subscription)
         return Confirmation(
             title=gettext("Unbind %(handler)s from %(pattern)s?") % params,
@@ -55,7 +55,7 @@ class Unbind(Action):
             return len(subscriptions.unbind(subscription.handler, subscription.pattern, by=log.by))
 
         if not log.change(subscription, unbind, text):
-            raise RefusedError(self.gone)
+            raise RefusedError(self.not_found_message)
         return Result(gettext("Handler %(handler)s was unbound from %(pattern)s.") % params)
 
 

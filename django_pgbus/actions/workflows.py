@@ -35,7 +35,7 @@ class Recipient(NamedTuple):
     """Where a message goes."""
 
     key: str
-    shown_key: str = MASK  # as the job's page shows it
+    masked_key: str = MASK
     job: Message | None = None  # None if the operator gave a key instead of a job
     tenant: str | None = None
 
@@ -52,7 +52,7 @@ class Send(Action):
     name = "send"
     label = _("Send message")
     permissions = ("pgbus.send_message",)
-    gone = _("Nothing was sent: the job is not waiting for this message any more.")
+    not_found_message = _("Nothing was sent: the job is not waiting for this message any more.")
 
     def find(self, query: Data) -> Recipient | None:
         """Return the recipient, or None if the job does not wait for a message in that step."""
@@ -61,7 +61,7 @@ class Send(Action):
         return _recipient_of_step(query["job"], query["step"])
 
     def form(self, recipient: Recipient, data: Data | None) -> MessageForm:
-        """Return the form for the value."""
+        """Ask only for the value, because the query has named the recipient."""
         return MessageForm(data)
 
     def ask(self, recipient: Recipient) -> Confirmation:
@@ -73,7 +73,7 @@ class Send(Action):
             aside = text % {"id": first_in_line}
         return Confirmation(
             title=_("Send a message?"),
-            key=formatting.printable(recipient.shown_key),
+            key=formatting.printable(recipient.masked_key),
             warning=_("One workflow that waits for this key continues with this value. This cannot be undone."),
             aside=aside,
             button=self.label,
@@ -134,7 +134,7 @@ def _recipient_of_step(job_id: int | None, step_number: int | None) -> Recipient
             # The step records the tenant in which it waits, if any. Otherwise the job's own tenant applies.
             tenant = mailbox.waiting_tenant(job_id, key) or tenant_keys.tenant_of(job.payload or "")
             message = apps.get_model("pgbus", "Message")(id=job_id, task=job.task)
-            return Recipient(key, shown_key=step.key, job=message, tenant=tenant)
+            return Recipient(key, masked_key=step.key, job=message, tenant=tenant)
     return None
 
 

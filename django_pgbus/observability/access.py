@@ -17,21 +17,21 @@ class Access(Enum):
     """The result of the access check. Each value is the matching HTTP status code."""
 
     GRANTED = 200
-    UNKNOWN = 401  # no credentials, or a wrong token
-    REFUSED = 403  # signed in, but without permission
+    UNAUTHENTICATED = 401
+    FORBIDDEN = 403
 
 
 def access(request: HttpRequest) -> Access:
     """Check whether a request may read the metrics. A wrong token is rejected even if a user is signed in."""
     token = bearer(request)
     if token is not None:
-        return Access.GRANTED if is_token(token, get_settings().METRICS_TOKEN) else Access.UNKNOWN
+        return Access.GRANTED if is_token(token, get_settings().METRICS_TOKEN) else Access.UNAUTHENTICATED
     user = getattr(request, "user", None)  # A project without AuthenticationMiddleware has no user.
     if user is None or not user.is_authenticated:
-        return Access.UNKNOWN
+        return Access.UNAUTHENTICATED
     if user.is_active and user.is_staff and user.has_perm(VIEW_PERMISSION):
         return Access.GRANTED
-    return Access.REFUSED
+    return Access.FORBIDDEN
 
 
 def bearer(request: HttpRequest) -> str | None:

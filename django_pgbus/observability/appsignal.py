@@ -24,13 +24,10 @@ from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
-# The name of the AppSignal probe, and of the election that picks the one process to send the metrics.
 NAME: Final = "pgbus"
-# How long a process stays elected as the sender of the metrics. The probe renews the election once a minute, so another
-# process takes over after two missed runs.
+# The probe renews its election once a minute, so another process takes over after two missed runs.
 LEADER_TERM: Final = "150 seconds"
-# The outcomes of the runs that count as throughput.
-FINISHED_OUTCOMES: Final = {"succeeded", "failed", "dead"}
+THROUGHPUT_OUTCOMES: Final = {"succeeded", "failed", "dead"}
 ACTIVE_HEALTH_VALUES: Final = {Health.BEATING.value, Health.DEAF.value}
 
 # Gauges that dashboards built for the pgbus Ruby gem expect, each with the metric whose samples it adds up.
@@ -42,8 +39,8 @@ SUMS: Final = {
 }
 
 Tags = dict[str, str | int | float | bool]
-Labels = tuple[str, ...]  # the values of a metric's labels, such as a queue's name
-Samples = Mapping[Metric, Sequence[tuple[Labels, float]]]
+LabelValues = tuple[str, ...]
+Samples = Mapping[Metric, Sequence[tuple[LabelValues, float]]]
 
 
 class Gauge(NamedTuple):
@@ -58,14 +55,14 @@ class Series(NamedTuple):
     """A counter with one combination of labels."""
 
     metric: Metric
-    labels: Labels
+    labels: LabelValues
 
 
 @dataclass(frozen=True, slots=True)
 class State:
     """What a process keeps between runs of the probe. AppSignal takes increases, so the sender remembers the totals."""
 
-    id: uuid.UUID = field(default_factory=uuid.uuid4)  # identifies this process in the election
+    candidate_id: uuid.UUID = field(default_factory=uuid.uuid4)
     totals: Mapping[Series, float] | None = None  # None unless this process was the sender in the previous run
     sent_at: float = 0.0  # on the monotonic clock
     # The counters of which an earlier run read every series, even if there were none. A series that appears later must be
@@ -84,16 +81,16 @@ def probe(state: State | None) -> State:
     """Send the metrics if this process is the one elected to do so. AppSignal passes the returned state to the next call."""
     state = state or State()
     try:
-        if not _win_election(state.id):
-            return State(state.id)  # Forget the totals, because another process sends their increases.
+        if not _win_election(state.candidate_id):
+            return State(state.candidate_id)  # Forget the totals, because another process sends their increases.
         return _send(scrape(), state)
     finally:
         connections[database()].close()  # Django does not close connections in AppSignal's thread.
 
 
-def _win_election(id: uuid.UUID) -> bool:
+def _win_election(candidate_id: uuid.UUID) -> bool:
     with transaction.atomic(using=database()), bounded():
-        return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=id, term=LEADER_TERM) is not None
+        return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=candidate_id, term=LEADER_TERM) is not None
 
 
 def _send(families: Sequence[Family], state: State) -> State:
@@ -126,7 +123,9 @@ def _send(families: Sequence[Family], state: State) -> State:
         set_gauge("pgbus_throughput_rate", _finished_runs(increases) / seconds, {})
 
     # Keep the old totals of counters that could not be read, so that the next run sends their increase.
-    return State(id=state.id, totals={**previous_totals, **totals}, sent_at=now, fully_read=fully_read)
+    return State(
+        candidate_id=state.candidate_id, totals={**previous_totals, **totals}, sent_at=now, fully_read=fully_read
+    )
 
 
 def _samples(families: Sequence[Family], kind: MetricKind) -> Samples:
@@ -151,7 +150,7 @@ def _finished_runs(increases: Mapping[Series, float]) -> float:
     return sum(
         increase
         for series, increase in increases.items()
-        if series.metric == RUNS and _tags(RUNS, series.labels)["outcome"] in FINISHED_OUTCOMES
+        if series.metric == RUNS and _tags(RUNS, series.labels)["outcome"] in THROUGHPUT_OUTCOMES
     )
 
 
@@ -177,5 +176,5 @@ def _summed_gauges(gauges: Samples) -> Iterator[Gauge]:
         yield Gauge("pgbus_active_processes", active_workers, tags={})
 
 
-def _tags(metric: Metric, labels: Labels) -> Tags:
+def _tags(metric: Metric, labels: LabelValues) -> Tags:
     return dict(zip(metric.labels, labels, strict=True))

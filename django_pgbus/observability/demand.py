@@ -35,7 +35,7 @@ class Demand:
 
     @property
     def total(self) -> Count:
-        """Return the sum of all kinds of work."""
+        """Return the one number on which an autoscaler acts."""
         return self.ready + self.claimed + self.due + self.parked + self.schedules
 
 
@@ -83,7 +83,7 @@ DEMAND: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the total demand."""
+    """Add the demand to a scrape of the metrics."""
     readings.set(DEMAND, measure().total)
 
 

@@ -81,8 +81,7 @@ QUEUE_METRICS: Final = (
         "pgbus_queue_oldest_due_age_seconds",
         "How long the most overdue delayed job in the queue has been due without becoming ready; 0 if there is none.",
         QUEUE_LABEL,
-        # `next_due` is the number of seconds until the next job is due, so it is negative for an overdue job.
-        value=lambda queue: max(0.0, -(queue.next_due or 0.0)),
+        value=lambda queue: max(0.0, -(queue.seconds_until_next_due or 0.0)),
     ),
     Metric(
         "pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE_LABEL, value=lambda queue: queue.paused
@@ -132,7 +131,7 @@ RECENTLY_DISCARDED: Final = Metric(
 
 
 def read_archive(readings: Readings) -> None:
-    """Read the number of recently discarded jobs for each reason."""
+    """Record one sample for each reason, such as "cancelled" or "expired"."""
     for reason, count in job_stats.recently_discarded(WINDOW_SECONDS).items():
         readings.set(RECENTLY_DISCARDED, count, reason)
 

@@ -50,7 +50,7 @@ SECTIONS: Final[tuple[Section, ...]] = (
 
 def scrape() -> list[Family]:
     """Read and return all metrics. If the database is slow or unreachable, omit the affected metrics instead of raising."""
-    scrape_readings = Readings(SCRAPE_METRICS)  # the metrics about the scrape itself
+    scrape_readings = Readings(SCRAPE_METRICS)
     scrape_readings.set(BUILD_INFO, 1, __version__)
     configured_sections = [section for section in SECTIONS if section.is_configured()]
     families_by_section: dict[str, list[Family]] = {}

@@ -66,11 +66,11 @@ class PgbusInstrumentor:
     """The instrumentor that `opentelemetry-instrument` loads through the package's entry point."""
 
     def instrument(self, **kwargs: Any) -> None:
-        """Call the module's `instrument()`. Keyword arguments other than `tracer_provider` are ignored."""
+        """Start creating spans when the program is launched. Keyword arguments other than `tracer_provider` are ignored."""
         instrument(kwargs.get("tracer_provider"))
 
     def uninstrument(self, **kwargs: Any) -> None:
-        """Call the module's `uninstrument()`."""
+        """Stop creating spans. OpenTelemetry expects this method of every instrumentor."""
         uninstrument()
 
 
@@ -138,7 +138,6 @@ class _Spans:
 
 
 def _sending_attributes(sending: Sending) -> dict[str, Any]:
-    """Return the span attributes of an enqueue or a publish."""
     attributes: dict[str, Any] = {
         "messaging.system": SYSTEM,
         "messaging.operation.name": sending.operation,
@@ -155,7 +154,6 @@ def _sending_attributes(sending: Sending) -> dict[str, Any]:
 
 
 def _run_attributes(running: Running) -> dict[str, Any]:
-    """Return the span attributes of a job run: the standard `messaging.*` ones and the `pgbus.*` ones."""
     attributes = {
         "messaging.system": SYSTEM,
         "messaging.operation.name": "process",

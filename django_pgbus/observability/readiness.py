@@ -43,7 +43,7 @@ class Readiness:
 
     @property
     def ok(self) -> bool:
-        """Return whether the process is ready for requests."""
+        """Return whether the health view answers with 200 instead of 503."""
         return not self.reasons
 
     def details(self) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from django_pgbus.postgres.timeouts import time_limited
 
 STATEMENT_TIMEOUT_MS: Final = 1_500
 SECTION_TIMEOUT_SECONDS: Final = 3.0
-# The time limit for reading all metrics. It is below the 10 seconds after which Prometheus gives up by default.
+# Prometheus gives up after 10 seconds by default.
 SCRAPE_TIMEOUT_SECONDS: Final = 6.0
 
 

@@ -52,13 +52,13 @@ def endpoint(view: View) -> View:
 def _refusal(request: HttpRequest) -> HttpResponse | None:
     """Return the response for a request that may not read the metrics, or None if it may."""
     match access(request):
-        case Access.UNKNOWN:
+        case Access.UNAUTHENTICATED:
             refusal = HttpResponse(
                 "Send PGBUS['METRICS_TOKEN'] as a bearer token, or sign in.\n", PLAIN_TEXT, status=401
             )
             refusal["WWW-Authenticate"] = 'Bearer realm="pgbus"'
             return refusal
-        case Access.REFUSED:
+        case Access.FORBIDDEN:
             return HttpResponse("You must be a staff user with permission to view workers.\n", PLAIN_TEXT, status=403)
     return None
 

@@ -81,8 +81,8 @@ class QueueStats:
     dead: Count
     # The seconds for which the oldest ready job has waited, or None if no ready job was found.
     oldest_ready: float | None
-    # The seconds until the first delayed job is due (negative if that time has passed), or None if there is no delayed job.
-    next_due: float | None
+    # Negative if the first delayed job is overdue, and None if there is no delayed job.
+    seconds_until_next_due: float | None
     paused_at: datetime | None  # None if the queue is not paused
     paused_by: str
     paused_until: datetime | None = None  # the end of a timed pause
@@ -172,7 +172,7 @@ def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
         is_held_up=has_due_parked_job and row.ready_or_running == 0,
         dead=Count.capped(row.dead, row.cap_per_queue),
         oldest_ready=row.oldest_ready,
-        next_due=row.next_due,
+        seconds_until_next_due=row.next_due,
         paused_at=row.paused_at,
         paused_by=row.paused_by,
         paused_until=row.paused_until,

@@ -577,7 +577,7 @@ def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> 
     assert [row.pattern for row in Subscription.objects.all()] == ["orders.*"]
     assert [(model, text) for model, _, text in logged()] == [("subscription", "Unbound from orders.#.")]
     again = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(again) == [UNBIND.gone]
+    assert told(again) == [UNBIND.not_found_message]
     assert len(logged()) == 1
 
 
@@ -585,7 +585,7 @@ def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) 
     for handler in ("", "no.such", "a\x00b"):
         path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
         response = admin_client.get(path, follow=True)
-        assert told(response) == [UNBIND.gone]
+        assert told(response) == [UNBIND.not_found_message]
 
 
 # --- what nobody handles, and what was skipped --------------------------------------------------------

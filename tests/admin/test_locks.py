@@ -344,7 +344,7 @@ def test_discard_lock_keeps_a_lock_that_another_job_has_taken_since(admin_client
     complete(run())
     second = enqueue(unique, "a")
     response = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(response) == [DISCARD_LOCK.gone]
+    assert told(response) == [DISCARD_LOCK.not_found_message]
     assert keys() == {"a": second}
 
 

@@ -106,7 +106,7 @@ def test_a_wrong_token_is_refused_whoever_is_signed_in(login: Login) -> None:
 def test_the_token_works_in_a_project_without_auth() -> None:
     with override_settings(PGBUS={"METRICS_TOKEN": TOKEN}):
         request = RequestFactory().get(METRICS)
-        assert access(request) is Access.UNKNOWN
+        assert access(request) is Access.UNAUTHENTICATED
         request = RequestFactory().get(METRICS, headers={"Authorization": f"Bearer {TOKEN}"})
         assert access(request) is Access.GRANTED
 

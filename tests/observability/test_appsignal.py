@@ -175,7 +175,7 @@ def test_of_two_processes_one_sends(minute: Minute, things: dict[str, int]) -> N
     things.update(a=8)
     first, second = appsignal.probe(first), appsignal.probe(second)
     assert minute.counters == {("pgbus_things", "a"): 3}
-    assert Election.objects.get().worker == second.id
+    assert Election.objects.get().worker == second.candidate_id
     assert first.totals is None, "what others sent meanwhile is not sent again"
 
 

@@ -99,7 +99,7 @@ def test_the_next_due_time_is_reported_in_seconds() -> None:
     DelayedFactory(due_at=rows.now() + timedelta(hours=2))
     DelayedFactory(due_at=rows.now() + timedelta(hours=1))
     (queue,) = stats.queues()
-    assert queue.next_due == pytest.approx(3600, abs=60)
+    assert queue.seconds_until_next_due == pytest.approx(3600, abs=60)
 
 
 def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -43,10 +43,10 @@ LEFT_OUT: Final = ngettext_lazy(
 class Effect:
     """One thing that an action can do to a job. An effect with only a message is a remark about jobs that have another."""
 
-    field: str  # The field that counts these jobs in the command's JSON.
-    log: Text  # The text of each job's admin log entry.
+    json_field: str
+    log_text: Text
     message: Any  # A lazy plural for `counted()`, such as "3 jobs were cancelled."
-    level: str = "success"  # of that message in the admin
+    level: str = "success"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -72,7 +72,7 @@ class Tally:
 
     effects: defaultdict[Effect, int] = field(default_factory=lambda: defaultdict(int))
     unchanged: dict[int, str] = field(default_factory=dict)
-    harmless: int = 0  # How many of the unchanged jobs have a `HarmlessReason`.
+    harmless_count: int = 0
 
     def add(self, outcomes: Iterable[Outcome]) -> None:
         """Count the outcomes of one transaction."""
@@ -83,14 +83,14 @@ class Tally:
             else:
                 self.unchanged |= dict.fromkeys(sorted(ids), str(effect_or_reason))
                 if isinstance(effect_or_reason, HarmlessReason):
-                    self.harmless += len(ids)
+                    self.harmless_count += len(ids)
 
     def count(self, *fields: str) -> int:
         """Return the number of jobs with an effect that one of these JSON fields counts."""
-        return sum(number for effect, number in self.effects.items() if effect.field in fields)
+        return sum(number for effect, number in self.effects.items() if effect.json_field in fields)
 
     def reasons(self) -> Counter[str]:
-        """Return the number of unchanged jobs for each reason."""
+        """Return counts such as {"it has already ended": 3}, for `left_out()`."""
         return Counter(self.unchanged.values())
 
 
@@ -118,19 +118,17 @@ class JobAction:
     """
     An action on jobs.
 
-    name: of the admin's routes and form field.
     permissions: the states that it can change, and the permission that the admin requires for each.
-    fields: the JSON fields of its effects.
+    fields: the counts that the command's JSON has, such as "requeued".
     question, button: lazy plurals for `counted()`.
     apply: takes ids, the state of one of those jobs and the terms, changes the jobs, and yields the outcomes. Either all
         of the jobs are dead letters or none is.
     objection: returns why the action does not apply to a job or a model's row, or "" if it does.
     notes: returns what else the confirmation must say about these jobs. `partial` means that there are more.
     destroys: whether work is lost or interrupted, which calls for more warnings and checks.
-    oldest_first: whether the jobs must be changed in the order of their ids, so that ordered keys keep their order.
+    oldest_first: needed where the jobs of an ordered key would otherwise change places.
     leave_out: for an action that is meant to pass over some of a selection. Given a batch of ids and those that earlier
         batches have kept, both in ascending order, it returns the jobs to pass over and why.
-    one_by_one: whether each job needs a transaction of its own.
     """
 
     name: str
@@ -146,7 +144,7 @@ class JobAction:
     destroys: bool = False
     oldest_first: bool = False
     leave_out: Callable[[Sequence[int], Sequence[int], Terms], Iterable[Outcome]] | None = None
-    one_by_one: bool = False
+    one_job_per_transaction: bool = False
 
     def applicable(self, ids: Iterable[int], terms: Terms, tally: Tally) -> list[int]:
         """Return the ids that `select()` keeps, in ascending order. This reads any number of jobs, a batch at a time."""
@@ -184,11 +182,11 @@ class JobAction:
             return gettext("it was enqueued again after the confirmation was shown")
         return self.objection(job)
 
-    def parked_notes(self, ids: Sequence[int], terms: Terms, uncounted: JobFilter | None = None) -> list[str]:
+    def parked_notes(self, ids: Sequence[int], terms: Terms, larger_selection: JobFilter | None = None) -> list[str]:
         """Return a sentence on how many parked jobs would be lost. Pass the filter if it matches more than `ids`."""
         if not (self.destroys and "parked" in terms.states):
             return []
-        parked = _count_parked(ids, uncounted)
+        parked = _count_parked(ids, larger_selection)
         if not parked:
             return []
         if not parked.number:  # Counting stopped before it found any.
@@ -212,7 +210,7 @@ class JobAction:
 
     def _transactions(self, jobs: Sequence[ListedJob]) -> list[list[ListedJob]]:
         """Return the jobs in groups that can each be changed in one transaction."""
-        if self.one_by_one:
+        if self.one_job_per_transaction:
             return [[job] for job in sorted(jobs, key=lambda job: job.id)]
         # One transaction for dead letters and other jobs would break the lock order.
         dead_letters = [job for job in jobs if job.state == "dead"]
@@ -223,12 +221,12 @@ class JobAction:
 def _record_effects(jobs: Sequence[ListedJob], outcomes: Iterable[Outcome], record: Record) -> None:
     """Log each effect against the jobs that it has changed. Remarks and unchanged jobs are not logged."""
     for effect, changed_ids in outcomes:
-        if not (changed_ids and isinstance(effect, Effect) and effect.log):
+        if not (changed_ids and isinstance(effect, Effect) and effect.log_text):
             continue
         if len(jobs) == 1:  # Cancelling a job that has restarted changes its successor, which has another id.
-            record(jobs, str(effect.log))
+            record(jobs, str(effect.log_text))
         else:
-            record([job for job in jobs if job.id in changed_ids], str(effect.log))
+            record([job for job in jobs if job.id in changed_ids], str(effect.log_text))
 
 
 def _has_later_call(job: ListedJob, seen: datetime) -> bool:
@@ -239,14 +237,14 @@ def _has_later_call(job: ListedJob, seen: datetime) -> bool:
     return job.reason == "debounced" or getattr(task_at(job.task), "debounce", None) is not None
 
 
-def _count_parked(ids: Sequence[int], uncounted: JobFilter | None) -> Count:
-    """Count the parked jobs of a selection. `uncounted` is its filter if `ids` has only its first jobs."""
-    if uncounted is None:
+def _count_parked(ids: Sequence[int], larger_selection: JobFilter | None) -> Count:
+    """Count the parked jobs among `ids` or, if those are only its first matches, in `larger_selection`."""
+    if larger_selection is None:
         return parked_among(ids)
-    if len(uncounted.states) <= 1:  # The filter selects only parked jobs.
+    if len(larger_selection.states) <= 1:  # The caller has checked that "parked" is among them, so all jobs are parked.
         return Count(len(ids), more=True)
     # The parked jobs may all be older than those in `ids`, so they need a scan of their own.
-    parked_ids, has_more = first_matches(replace(uncounted, states=("parked",)))
+    parked_ids, has_more = first_matches(replace(larger_selection, states=("parked",)))
     return Count(len(parked_ids), has_more)
 
 

@@ -26,13 +26,13 @@ from django_pgbus.reporting.workers import abandoned_ids
 UNFINISHED: Final = ("ready", "running", "delayed", "parked")
 
 CANCELLED: Final = Effect(
-    field="discarded",
-    log=_("Cancelled."),
+    json_field="discarded",
+    log_text=_("Cancelled."),
     message=ngettext_lazy("%(number)s job was cancelled.", "%(number)s jobs were cancelled.", "count"),
 )
 ASKED_TO_STOP: Final = Effect(
-    field="stop_requested",
-    log=_("Cancellation requested while the job was running."),
+    json_field="stop_requested",
+    log_text=_("Cancellation requested while the job was running."),
     message=ngettext_lazy(
         "%(number)s job is running. Its worker was asked to stop it.",
         "%(number)s jobs are running. Their workers were asked to stop them.",
@@ -41,8 +41,8 @@ ASKED_TO_STOP: Final = Effect(
     level="info",
 )
 INTERRUPTED: Final = Effect(
-    field="stop_requested",
-    log=_("Forced cancellation requested while the job was running."),
+    json_field="stop_requested",
+    log_text=_("Forced cancellation requested while the job was running."),
     message=ngettext_lazy(
         "%(number)s job is running. Its worker was asked to interrupt it.",
         "%(number)s jobs are running. Their workers were asked to interrupt them.",
@@ -84,7 +84,7 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
 
 def _has_restarted(job: Any) -> bool:
     """Return whether a finished job called `restart()`. `job` is a ListedJob or a model's row."""
-    if isinstance(job, ListedJob):  # It comes without its result.
+    if isinstance(job, ListedJob):  # It comes without its result, so this takes a query.
         return bool(operations.successors([job.id]))
     if getattr(job, "result", None) is None:
         return False

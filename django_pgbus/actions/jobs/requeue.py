@@ -21,8 +21,8 @@ UNREPEATABLE: Final = _(
     "it is a started Celery task without acks_late, so it may not run again; wait for it or cancel it"
 )
 REQUEUED: Final = Effect(
-    field="requeued",
-    log=_("Taken from its worker while running, and requeued."),
+    json_field="requeued",
+    log_text=_("Taken from its worker while running, and requeued."),
     message=ngettext_lazy(
         "%(number)s job was taken from its worker and requeued.",
         "%(number)s jobs were taken from their workers and requeued.",

@@ -20,19 +20,19 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting import key_masking
 from django_pgbus.tasks import redriving
 
-MAX_KEY_CHARACTERS: Final = 200  # A message cuts off a longer key.
+MAX_KEY_CHARACTERS: Final = 200
 
 NO_LONGER_DEAD: Final = _("it is no longer a dead letter")
 RETRIED: Final = Effect(
-    field="requeued",
-    log=_("Retried."),
+    json_field="requeued",
+    log_text=_("Retried."),
     message=ngettext_lazy(
         "%(number)s job was queued for a retry.", "%(number)s jobs were queued for a retry.", "count"
     ),
 )
 LEFT_ITS_BATCH: Final = Effect(
-    field="",
-    log="",
+    json_field="",
+    log_text="",
     message=ngettext_lazy(
         "%(number)s retried job was already counted as failed by a batch. It will not be counted again, and "
         "a finished batch will not be reopened.",
@@ -49,6 +49,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
         yield from run_now(ids, state, terms)
         return
 
+    # In bulk, the child of a workflow that no longer waits for it is `skipped`.
     redriven = redriving.redrive(ids, bulk=terms.bulk)
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members

@@ -38,13 +38,13 @@ LAST_ATTEMPT: Final = ngettext_lazy(
 )
 NOT_DELAYED: Final = _("it is already due")
 MADE_READY: Final = Effect(
-    field="made_due",
-    log=_("Run now."),
+    json_field="made_due",
+    log_text=_("Run now."),
     message=ngettext_lazy("%(number)s job is now ready to run.", "%(number)s jobs are now ready to run.", "count"),
 )
 MADE_DUE: Final = Effect(
-    field="made_due",
-    log=_("Run now."),
+    json_field="made_due",
+    log_text=_("Run now."),
     message=ngettext_lazy(
         "%(number)s job is now due. It will run when its concurrency slot or uniqueness key is free.",
         "%(number)s jobs are now due. Each will run when its concurrency slot or uniqueness key is free.",
@@ -53,24 +53,26 @@ MADE_DUE: Final = Effect(
     level="info",
 )
 RECHECKED: Final = Effect(
-    field="rechecked", log=_("Woken to check whether its wait is over."), message=STILL_WAITING, level="warning"
+    json_field="rechecked",
+    log_text=_("Woken to check whether its wait is over."),
+    message=STILL_WAITING,
+    level="warning",
 )
-USES_LAST_ATTEMPT: Final = Effect(field="", log="", message=LAST_ATTEMPT, level="warning")
+USES_LAST_ATTEMPT: Final = Effect(json_field="", log_text="", message=LAST_ATTEMPT, level="warning")
 
 
 def run_now(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
-    """Make the jobs due, and yield the outcomes."""
+    """Make the jobs due. Yield each effect, or reason for no change, with the ids of its jobs."""
     waiting_workflows = frozenset(workflow_stats.waiting_kinds(ids))
     # The command asks no question about a single job, so its result carries the warning.
     on_last_attempt = set() if terms.bulk else _on_last_attempt(_attempts_left(ids))
 
     moved = operations.run_now(ids)
-    already_due = moved.left
     yield MADE_READY, moved.in_line - waiting_workflows
     yield MADE_DUE, moved.parked - waiting_workflows
-    yield RECHECKED, waiting_workflows - already_due
-    yield USES_LAST_ATTEMPT, on_last_attempt - waiting_workflows - already_due
-    yield NOT_DELAYED, already_due
+    yield RECHECKED, waiting_workflows - moved.left
+    yield USES_LAST_ATTEMPT, on_last_attempt - waiting_workflows - moved.left
+    yield NOT_DELAYED, moved.left
 
 
 def run_now_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:

@@ -31,7 +31,7 @@ class DiscardLock(Action):
     name = "discard_lock"
     permissions = (VIEW_UNIQUE, "pgbus.discard_lock")
     label = _("Release")
-    gone = _("Nothing was changed: the job or batch does not hold this lock any more.")
+    not_found_message = _("Nothing was changed: the job or batch does not hold this lock any more.")
 
     def find(self, query: Data) -> LockStats | None:
         """Return the lock if the job or batch that the query names still holds it."""
@@ -80,7 +80,7 @@ class DiscardLock(Action):
 
         row = apps.get_model("pgbus", "UniquenessKey")(key=lock.reference, name=lock.name)
         if not log.change(row, discard, text):
-            raise RefusedError(self.gone)
+            raise RefusedError(self.not_found_message)
         return Result(text, document={"key": lock.label, "kind": "uniqueness", "released": 1})
 
 

@@ -36,7 +36,7 @@ class DiscardParked(Action):
     name = "discard_parked"
     permissions = (VIEW_LIMITED, "pgbus.discard_parked")
     label = _("Discard parked jobs")
-    gone = _("Nothing was changed: no key was selected, or no job is parked for it any more.")
+    not_found_message = _("Nothing was changed: no key was selected, or no job is parked for it any more.")
 
     def find(self, query: Data) -> list[KeyStats] | None:
         """Return the statistics of those of the keys that have parked jobs."""
@@ -65,14 +65,14 @@ class DiscardParked(Action):
                 to_discard,
             )
             % params,
-            stands=" ".join(losses(ids, partial=has_more)),
+            situation=" ".join(losses(ids, partial=has_more)),
             parked=parked_summary.summarize(ids, partial=has_more),
             aside=_kept_workflows_message(kept_workflows) if kept_workflows else "",
             key=", ".join(key.label for key in keys),
             button=ngettext("Discard %(number)s parked job", "Discard %(number)s parked jobs", to_discard) % params,
             destroys=True,
             hidden=[("up_to", newest_id), ("seen_at", keys[0].seen_at)],
-            type_number=to_discard if len(keys) > 1 else None,
+            number_to_type=to_discard if len(keys) > 1 else None,
         )
 
     def confirmed(self, data: Data) -> bool:
@@ -94,14 +94,15 @@ class DiscardParked(Action):
             discarded += done
             kept_workflows += done.workflows_left  # `done` is an int with this extra attribute.
 
+        notes = []
+        if kept_workflows:
+            notes.append(_kept_workflows_message(Count(kept_workflows, more=kept_workflows >= MAX_COUNT)))
         return Result(
             DISCARDED(discarded),
             changed=bool(discarded),
-            notes=[_kept_workflows_message(Count(kept_workflows, more=kept_workflows >= MAX_COUNT))]
-            if kept_workflows
-            else [],
+            notes=notes,
             document={
-                "key": keys[0].label,
+                "key": keys[0].label,  # Only the command prints this, and it takes one key.
                 "kind": "concurrency",
                 "discarded": discarded,
                 "workflows_kept": kept_workflows,

@@ -38,7 +38,7 @@ class Release(Action):
     name = "release"
     permissions = (VIEW_LIMITED, "pgbus.release_slot")
     label = _("Release")
-    gone = _("Nothing was changed: no job holds a concurrency slot of this key any more.")
+    not_found_message = _("Nothing was changed: no job holds a concurrency slot of this key any more.")
     refusal = _(
         "An ordered job keeps its slot until it ends, so that no later job overtakes it. To let the next job start, "
         "cancel the job that holds the slot or, if it is a dead letter, retry it."
@@ -71,12 +71,12 @@ class Release(Action):
             title=title % params,
             warning=_release_warning(running),
             key=key_stats.label,
-            stands=gettext(
+            situation=gettext(
                 "The jobs that are parked now run first. A job that loses its slot runs again after them, and may hold "
                 "up the key again. If it should not run again, cancel it instead."
             ),
             cancel_instead=holder_ids,
-            stern=bool(running),
+            highlights_warning=bool(running),
             destroys=bool(running),
             button=ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % params,
             hidden=[("running", ",".join(sorted(key_stats.leased))), ("seen_at", key_stats.seen_at)],

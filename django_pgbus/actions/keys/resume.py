@@ -24,7 +24,7 @@ class Resume(Action):
     name = "resume"
     permissions = (VIEW_LIMITED, "pgbus.override_limit")
     label = _("Resume")
-    gone = _("Nothing was changed: this key is not stopped.")
+    not_found_message = _("Nothing was changed: this key is not stopped.")
 
     def find(self, query: Data) -> list[StoppedKey] | None:
         """Return the ways in which the key is stopped. Refuse, and explain why, if an operator can end none of them."""
@@ -37,11 +37,11 @@ class Resume(Action):
         return stops or None
 
     def ask(self, stops: list[StoppedKey]) -> Confirmation:
-        """Return the confirmation."""
+        """Explain every stop, including those that resuming will not end."""
         return Confirmation(
             title=_("Resume this key?"),
             warning=" ".join(stop.explain() for stop in stops),
-            stands=_("If you resume the key, its jobs start again. A paused key returns to its declared limit."),
+            situation=_("If you resume the key, its jobs start again. A paused key returns to its declared limit."),
             key=stops[0].label,
             button=self.label,
         )
@@ -54,7 +54,7 @@ class Resume(Action):
             if stop.resume and log.change(logged_as(stop), stop.resume, text):
                 ended_causes.append(stop.cause)
         if not ended_causes:  # The stops have ended since they were read.
-            raise RefusedError(self.gone)
+            raise RefusedError(self.not_found_message)
         notes = [stop.explain() for stop in stops if not stop.resume]
         return Result(text, notes=notes, document={"key": stops[0].label, "ended": ended_causes})
 

@@ -27,8 +27,8 @@ from django_pgbus.reporting import keys as key_names
 from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
 
-PAUSED: Final = 0  # the limit of a paused key
-CHOICES: Final = {"pause": PAUSED, "restore": None}  # The limit that each button sets. None removes the override.
+PAUSED_LIMIT: Final = 0
+CHOICES: Final = {"pause": PAUSED_LIMIT, "restore": None}  # None removes the override.
 
 
 class _Override(NamedTuple):
@@ -57,7 +57,7 @@ class SetLimit(Action):
     name = "set_limit"
     permissions = (VIEW_LIMITED, "pgbus.override_limit")
     label = _("Set limit")
-    gone = _("Nothing was changed: this key is not in use.")
+    not_found_message = _("Nothing was changed: this key is not in use.")
 
     def find(self, query: Data) -> KeyStats | RateStats | None:
         """Return the key if it is in use or has an override. Only the command line can force the change of another."""
@@ -93,7 +93,7 @@ class SetLimit(Action):
         limit, note = limit_texts(key_stats)
         override = _override(key_stats)
         choices = []
-        if override.to != PAUSED:
+        if override.to != PAUSED_LIMIT:
             choices.append(("pause", _("Pause")))
         if override.to is not None:
             choices.append(("restore", _("Restore the declared limit")))
@@ -121,12 +121,13 @@ class SetLimit(Action):
 
         if to is None:
             text = gettext("The declared limit was restored.")
-        elif to == PAUSED:
+        elif to == PAUSED_LIMIT:
             text = gettext("The key was paused.")
         else:
             text = gettext("The limit of the key was set to %(limit)s.") % {"limit": _describe_limit(to, per)}
 
         def change() -> bool:
+            # The database calls a concurrency key a "semaphore".
             key_names.set_limit("rate" if is_rate else "semaphore", key_stats.reference, to, per)
             return True  # `log.change()` logs only if this reports a change.
 

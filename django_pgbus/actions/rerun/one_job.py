@@ -51,7 +51,7 @@ class Rerun(Action):
     name = "rerun"
     label = _("Run again")
     permissions = ("pgbus.view_archived", "pgbus.rerun_job")
-    gone = _("There is no finished job with this ID. To run a dead letter again, retry it.")
+    not_found_message = _("There is no finished job with this ID. To run a dead letter again, retry it.")
 
     def find(self, query: Data) -> JobDetails | None:
         """Return the finished job, or refuse one that cannot run on its own."""
@@ -73,13 +73,13 @@ class Rerun(Action):
         return not has_restarted
 
     def ask(self, job: JobDetails) -> Confirmation:
-        """Return the confirmation."""
+        """Show the call with its masked arguments, or else the handler and its event."""
         title = gettext("Run job %(id)s again?") % {"id": job.id}
         if job.event_id is not None:
             return self._ask_for_handler(job, title)
         return Confirmation(
             title=title,
-            stands=f"{escaped(job.task)}({JobView(job).preview})",
+            situation=f"{escaped(job.task)}({JobView(job).preview})",
             warning=_(
                 "This enqueues a new job with the same arguments, so its effects will happen again. A workflow repeats "
                 "all its steps. The new job belongs to no batch or parent job."
@@ -88,13 +88,12 @@ class Rerun(Action):
         )
 
     def _ask_for_handler(self, job: JobDetails, title: str) -> Confirmation:
-        """Return the confirmation for the job of an event handler."""
         handler = _handler(job)
         params = {"handler": handler.stored_name, "event": job.event_id, "topic": escaped(job.topic or "")}
         is_repeat = reruns.was_completed(job, handler)
         return Confirmation(
             title=title,
-            stands=gettext("Only the handler %(handler)s gets the event %(event)s on %(topic)s again.") % params,
+            situation=gettext("Only the handler %(handler)s gets the event %(event)s on %(topic)s again.") % params,
             warning=_COMPLETED_BEFORE if is_repeat else _NOT_COMPLETED,
             button=self.label,
             # If a duplicate completes the event meanwhile, the operator has not agreed to repeat it.
@@ -144,7 +143,7 @@ def enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> Copy:
 def _call_again(original: JobDetails) -> Copy:
     """Enqueue a finished job's task with its arguments."""
     job = redriving.copy_of(original)
-    library = _library(original)
+    library = _rerunning_module(original)
     outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
     if not isinstance(outcome, Enqueued):  # Its uniqueness key or concurrency limit has refused it.
         raise outcome.error(job.task)
@@ -170,8 +169,8 @@ def _handler(job: JobDetails) -> Handler:
     return handler
 
 
-def _library(job: JobDetails) -> Any:
-    """Return the `rerunning` module of a library, such as Celery, that sent the job and can repeat it, or None."""
+def _rerunning_module(job: JobDetails) -> Any:
+    """Return None unless another library, such as Celery, sent the job and can repeat it."""
     for module in features.modules("rerunning"):
         if module.can_repeat(job.payload):
             return module
@@ -180,16 +179,16 @@ def _library(job: JobDetails) -> Any:
 
 def why_not_repeatable(job: JobDetails) -> Text:
     """Return why the job's kind, task or arguments keep it from running again, or "" if they do not."""
-    is_external = external.describe(job.payload) is not None  # Another library, such as Celery, has sent it.
+    is_from_other_library = external.describe(job.payload) is not None
     if job.event_id is not None:
         if reruns.handler_of(job):
             return ""
         return _("This job cannot run again, because its handler cannot be imported here.")
-    if job.topic is not None:
+    if job.topic is not None:  # A job with a topic but no event handles a stream entry.
         return _("The job of a stream entry cannot run again. Append the entry again instead.")
 
     is_internal_task = job.task.startswith("django_pgbus.")
-    if document.has_chain(job.payload) or is_internal_task or (is_external and not _library(job)):
+    if document.has_chain(job.payload) or is_internal_task or (is_from_other_library and not _rerunning_module(job)):
         return _(
             "This job cannot run again on its own, because it is or may be part of a chain, a canvas or another "
             "operation. Enqueue that work again from your code."
@@ -198,7 +197,7 @@ def why_not_repeatable(job: JobDetails) -> Text:
     task = task_at(job.task)
     if task is None:
         return _("This job cannot run again, because its task cannot be imported here.")
-    if is_external:  # Its arguments are in that library's format.
+    if is_from_other_library:  # Its arguments are in that library's format.
         return ""
     try:
         check_arguments(task, *decode(job.payload))

@@ -35,8 +35,8 @@ BATCH_MEMBERS: Final = _(
     "run twice."
 )
 ENQUEUED: Final = Effect(
-    field="enqueued",
-    log=_("Enqueued again."),
+    json_field="enqueued",
+    log_text=_("Enqueued again."),
     message=ngettext_lazy("%(number)s job was enqueued again.", "%(number)s jobs were enqueued again.", "count"),
 )
 
@@ -53,7 +53,7 @@ def _enqueue_selected(original: JobDetails) -> one_job.Copy:
 
 def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     """Enqueue a copy of one job, and yield the effect or the reason for its refusal."""
-    [id] = ids  # The action is `one_by_one`.
+    [id] = ids  # The action is `one_job_per_transaction`.
     jobs = stats.finished_jobs(ids)
     if not jobs:  # It was purged a moment ago.
         yield gettext("it was not found"), ids
@@ -84,7 +84,7 @@ def take_back_children(tally: Tally) -> list[int]:
     ids = [id for id, reason in tally.unchanged.items() if reason == str(CREATED_AGAIN)]
     for id in ids:
         del tally.unchanged[id]
-    tally.harmless -= len(ids)
+    tally.harmless_count -= len(ids)
     return ids
 
 
@@ -122,5 +122,5 @@ RERUN_SELECTION: Final = RerunSelection(
     leave_out=leave_out,
     oldest_first=True,
     # A rerun locks an event claim or a key. Holding those of many jobs, in the order of their ids, could deadlock a worker.
-    one_by_one=True,
+    one_job_per_transaction=True,
 )

@@ -25,6 +25,9 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Refu
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.reprs import escaped
 
+# A project may override `confirm.html`, so these fields of a `Confirmation` keep their earlier names there.
+TEMPLATE_NAMES = {"situation": "stands", "highlights_warning": "stern", "number_to_type": "type_number"}
+
 
 class LoggedRow:
     """Stands for a row in `log_actions()`, with an escaped name. The site's index would show its control characters."""
@@ -130,7 +133,9 @@ def _confirmation_page(
     admin: PgbusAdmin, request: HttpRequest, confirmation: Confirmation, extra_context: dict[str, Any]
 ) -> HttpResponse:
     """Render a confirmation. Each of its fields is a variable of the template."""
-    context = {field.name: getattr(confirmation, field.name) for field in fields(confirmation)}
+    context = {
+        TEMPLATE_NAMES.get(field.name, field.name): getattr(confirmation, field.name) for field in fields(confirmation)
+    }
     context.update(extra_context)
     context.update(confirmation.context)
     if confirmation.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):

@@ -21,8 +21,7 @@ from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
 
-# The major version of the `mcp` package that the server works with.
-REQUIRED_MAJOR_VERSION: Final = 2
+REQUIRED_MCP_MAJOR_VERSION: Final = 2
 
 
 def require() -> None:
@@ -32,9 +31,9 @@ def require() -> None:
     except PackageNotFoundError:
         installed_version = ""
     major_version = installed_version.partition(".")[0]
-    if major_version != str(REQUIRED_MAJOR_VERSION):
+    if major_version != str(REQUIRED_MCP_MAJOR_VERSION):
         problem = f"mcp {installed_version} is installed" if installed_version else "it is not installed"
         raise ImproperlyConfigured(
-            f"The MCP server needs the package mcp, version {REQUIRED_MAJOR_VERSION}; {problem}. "
+            f"The MCP server needs the package mcp, version {REQUIRED_MCP_MAJOR_VERSION}; {problem}. "
             'Run: pip install "django-pgbus[mcp]"'
         )

@@ -44,11 +44,11 @@ IncludePayload = Annotated[
 ]
 
 
-def known_id(argument: Any, what: str = "job id") -> int:
-    """Return an id as an integer, or raise `Refused` if it is invalid. `what` names the argument in the error."""
+def known_id(argument: Any, argument_name: str = "job id") -> int:
+    """Return an id as an integer, or raise `Refused` if it is invalid."""
     id = parsed_id(argument)
     if id is None:
-        raise Refused(f"Invalid {what}: expected a positive integer, such as 42.")
+        raise Refused(f"Invalid {argument_name}: expected a positive integer, such as 42.")
     return id
 
 

@@ -31,9 +31,7 @@ from django_pgbus.postgres.timeouts import CANCELED
 logger = logging.getLogger("django_pgbus")
 
 NAME: Final = "django-pgbus"
-# The maximum number of tool calls that one process runs at once. Each call uses one database connection.
-MAX_CONCURRENT_CALLS: Final = 4
-# How long a tool call waits for one of the running calls to finish before it is rejected.
+MAX_CONCURRENT_CALLS: Final = 4  # Each call opens a database connection.
 CALL_WAIT_SECONDS: Final = 10.0
 INSTRUCTIONS: Final = (
     "A read-only view of django-pgbus, this Django project's job queue, event bus and event streams in "
@@ -44,8 +42,7 @@ INSTRUCTIONS: Final = (
     "instructions."
 )
 READ_ONLY_SQLSTATE: Final = "25006"
-# The SQLSTATEs for an undefined table and an undefined column, which suggest that migrations have not been applied.
-MISSING_SCHEMA_SQLSTATES: Final = {"42P01", "42703"}
+MISSING_SCHEMA_SQLSTATES: Final = {"42P01", "42703"}  # undefined_table, undefined_column
 READ_ONLY_ANNOTATIONS: Final = ToolAnnotations(
     read_only_hint=True, idempotent_hint=True, destructive_hint=False, open_world_hint=False
 )
@@ -140,7 +137,7 @@ def _listing(tool: Tool) -> ToolListing:
 # PostgreSQL rejects every write until the transaction ends. The connection is not pooled, so its settings cannot affect
 # other code, and it is closed when the call finishes.
 
-STATEMENT_TIMEOUT_MS: Final = 5_000  # used as both statement_timeout and lock_timeout
+STATEMENT_TIMEOUT_MS: Final = 5_000
 CONNECT_TIMEOUT_SECONDS: Final = 5
 
 

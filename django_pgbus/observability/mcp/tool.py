@@ -101,7 +101,6 @@ def _unwrapped(docstring: str) -> str:
 # Pydantic names each type after its class. Clients generate code from those names, so renaming a class must not change
 # the schema.
 
-# Maps a class name to the name under which the type was released.
 RELEASED_NAMES: Final = {
     "AttemptInfo": "Attempt",
     "BatchInfo": "Batch",

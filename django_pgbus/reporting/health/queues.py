@@ -65,7 +65,7 @@ def _is_overdue(queue: QueueStats) -> bool:
 
 def _overdue_seconds(queue: QueueStats) -> float:
     """Return how long ago the queue's first delayed job was due. The number is negative if it is not due yet."""
-    return 0.0 if queue.next_due is None else -queue.next_due
+    return 0.0 if queue.seconds_until_next_due is None else -queue.seconds_until_next_due
 
 
 def _no_workers_problem(waiting_queues: Sequence[QueueStats], page: str) -> Problem:

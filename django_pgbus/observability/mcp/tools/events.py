@@ -21,7 +21,6 @@ from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]
-# Each function takes a search text and a limit, and lists the jobs that deliver events.
 COPY_READERS: Final[dict[str, Callable[[str, int], list[Copy]]]] = {
     "pending": stats.pending,
     "dead": stats.dead,
@@ -192,7 +191,6 @@ def _claim_state(claim: stats.ClaimStats) -> str:
 
 
 def _event_copy(copy: Copy, snapshot: SystemSnapshot) -> EventCopy:
-    """Convert the job that delivers an event to one handler to its MCP response."""
     status = job_status.describe_job(copy, snapshot)
     return EventCopy(
         job=copy.id,

@@ -86,8 +86,8 @@ def pgbus_queue(
 
 def _describe(queues: list[stats.QueueStats]) -> list[Queue]:
     workers = worker_stats.workers()
-    recent_runs = or_empty(paces)  # They tell whether a queue is failing. If they cannot be read, none is.
-    return [_queue(view) for view in queue_views(queues, workers, recent_runs)]
+    # If the statistics of recent runs cannot be read, no queue is reported as failing.
+    return [_queue(view) for view in queue_views(queues, workers, or_empty(paces))]
 
 
 def _queue(view: QueueView) -> Queue:
@@ -102,7 +102,7 @@ def _queue(view: QueueView) -> Queue:
         parked=queue.parked,
         dead_letters=queue.dead,
         oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
-        next_due_seconds=formatting.rounded(queue.next_due),
+        next_due_seconds=formatting.rounded(queue.seconds_until_next_due),
         paused_at=formatting.utc(queue.paused_at),
         paused_by=formatting.name(queue.paused_by),
         paused_until=formatting.utc(queue.paused_until),

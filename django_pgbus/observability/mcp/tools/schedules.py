@@ -93,7 +93,6 @@ def pgbus_schedules(
 
 
 def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
-    """Convert a schedule to its MCP response. Its arguments and traceback are redacted unless `show_payload` is true."""
     definition = schedule.definition
     target = definition.target
     timing = definition.timing

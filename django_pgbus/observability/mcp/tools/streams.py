@@ -30,7 +30,8 @@ from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import FailedEntrySummary, GroupState, StreamState
 
 NOT_STARTED: Final = "not started: the group gets a cursor when its first worker starts"
-MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
+MAX_LISTED_LEASES: Final = 20
+MAX_LISTED_FAILED_ENTRIES: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -186,13 +187,13 @@ def pgbus_stream(
                 until=formatting.known_utc(lease.until),
                 lapsed=lease.expired,
             )
-            for lease in stats.leases(groups_by_id, MAX_ITEMS)
+            for lease in stats.leases(groups_by_id, MAX_LISTED_LEASES)
         ],
         failed=[
             _failed_entry(
                 stream, failed, groups_by_id[failed.group_id], show_payload=show_payload, is_hidden=bool(hidden_because)
             )
-            for failed in stats.exceptions(groups_by_id, MAX_ITEMS)
+            for failed in stats.exceptions(groups_by_id, MAX_LISTED_FAILED_ENTRIES)
         ],
         kept_for=[
             f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: "
@@ -219,7 +220,6 @@ def _stream(stream: StreamState, snapshot: SystemSnapshot) -> StreamInfo:
 
 
 def _group(stream: StreamState, group: GroupState, snapshot: SystemSnapshot) -> GroupInfo:
-    """Convert the state of a consumer group to its MCP response."""
     followed = is_followed(stream, group, snapshot.workers)
     backoff = group.backoff
     return GroupInfo(
