@@ -25,14 +25,16 @@ from django_pgbus.reporting.health import age
 SUBJECT: Final = "brokers"
 MAX_TIMEOUT_SECONDS: Final = 5.0
 MIN_REPLICAS: Final = 3  # the smallest number that keeps a quorum when one server fails
-MAX_SUBSCRIPTIONS: Final = 100  # The doctor reads the backlog of at most this many subscriptions per broker.
-NEARLY_FULL: Final = 0.8  # the share of a retention limit at which a backlog is in danger
-REWIND: Final = (
+MAX_CHECKED_SUBSCRIPTIONS: Final = 100
+WARNING_SHARE_OF_LIMIT: Final = 0.8
+REMEDY_FOR_DELETED: Final = (
     "The number includes messages for other databases, so nothing may be missing. If something is, rewind the sending "
     "relays. The inbox skips the messages that it already has."
 )
-RESEND: Final = "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
-RAISE_LIMITS: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
+REMEDY_FOR_LOST: Final = (
+    "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
+)
+REMEDY_FOR_EXPIRING: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
 
 
 def check() -> Findings:
@@ -122,8 +124,7 @@ def _subscription_findings(
     broker: BrokerConfig, transport: Transport, subscriptions: Sequence[BrokerSubscription]
 ) -> Findings:
     """Report messages of this project that no inbox reads, and the backlogs of the inboxes that concern this project."""
-    # How far each of this project's own inboxes has read, by the name of its subscription.
-    read_sequences = {
+    own_read_positions = {
         inbox.config.subscription.name: inbox.read_sequence
         for inbox in stats.inboxes()
         if inbox.config.broker == broker.alias
@@ -143,11 +144,11 @@ def _subscription_findings(
     relevant_subscriptions = [
         subscription
         for subscription in subscriptions
-        if subscription.name in read_sequences or any(subscription.takes(subject) for subject in sent_subjects)
+        if subscription.name in own_read_positions or any(subscription.takes(subject) for subject in sent_subjects)
     ]
-    for subscription in relevant_subscriptions[:MAX_SUBSCRIPTIONS]:
+    for subscription in relevant_subscriptions[:MAX_CHECKED_SUBSCRIPTIONS]:
         # `since()` does not count a deleted message as missed if the inbox had already read past it.
-        status = transport.status(subscription).since(read_sequences.get(subscription.name, 0))
+        status = transport.status(subscription).since(own_read_positions.get(subscription.name, 0))
         yield from _backlog_findings(subscription, status)
 
 
@@ -160,7 +161,7 @@ def _subjects_by_target(broker: BrokerConfig) -> dict[str, list[str]]:
     subjects: dict[str, list[str]] = {}
     for remote in get_config().remotes.values():
         if remote.broker == broker.alias:
-            for shard, database in enumerate(remote.owners):
+            for shard, database in enumerate(remote.owners):  # A remote job goes to the database that owns its shard.
                 subjects.setdefault(database, []).append(f"{broker.prefix}.{database}.jobs.{shard}")
     for relay in stats.declared_relays():
         # A relay that computes the subject of each entry has no default one, and cannot be checked.
@@ -212,33 +213,33 @@ def _lossy_options(broker: BrokerConfig, status: BrokerStatus) -> Findings:
 
 
 class SizeLimit(NamedTuple):
-    """A limit on the size of the broker's stream. `most` is None if the stream has no such limit."""
+    """A limit on the size of the broker's stream."""
 
     unit: str
     used: int
-    most: int | None
+    allowed: int | None
 
 
 def _size_limit_findings(broker: BrokerConfig, status: BrokerStatus) -> Findings:
     """Report a size limit at which the stream deletes old messages, or one at which it will soon refuse new ones."""
     alias = broker.alias
     limits = [
-        SizeLimit("messages", used=status.messages, most=status.max_messages),
-        SizeLimit("bytes", used=status.bytes, most=status.max_bytes),
+        SizeLimit("messages", used=status.messages, allowed=status.max_messages),
+        SizeLimit("bytes", used=status.bytes, allowed=status.max_bytes),
     ]
     for limit in limits:
-        if limit.most is None:
+        if limit.allowed is None:
             continue
         if status.discards_old:
             yield _warn(
-                f"broker {alias!r} deletes its oldest messages, read or not, above {limit.most:,} {limit.unit} "
+                f"broker {alias!r} deletes its oldest messages, read or not, above {limit.allowed:,} {limit.unit} "
                 f"(now {limit.used:,})",
                 "Remove the limit, or run `nats stream edit --discard new`, so that relays wait while the stream is full.",
                 alias,
             )
-        elif limit.used >= NEARLY_FULL * limit.most:
+        elif limit.used >= WARNING_SHARE_OF_LIMIT * limit.allowed:
             yield _warn(
-                f"broker {alias!r} holds {limit.used:,} of at most {limit.most:,} {limit.unit}; relays wait while it is "
+                f"broker {alias!r} holds {limit.used:,} of at most {limit.allowed:,} {limit.unit}; relays wait while it is "
                 "full",
                 "Raise the limit or lower the maximum age with `nats stream edit`.",
                 alias,
@@ -265,27 +266,26 @@ def _backlog_findings(subscription: BrokerSubscription, status: BrokerStatus) ->
     if status.is_ahead:
         yield _fail(
             f"inbox {name!r} is ahead of the broker's stream, which has lost messages, and would skip new ones",
-            f"Start the inbox's workers, which correct its position. {RESEND}",
+            f"Start the inbox's workers, which correct its position. {REMEDY_FOR_LOST}",
             name,
         )
-    elif status.dropped_unread and not status.is_waiting:  # An inbox that is running reports its own losses.
+    elif status.dropped_unread and not status.is_waiting:  # An inbox that waits for messages records its own losses.
         yield _warn(
             f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
-            REWIND,
+            REMEDY_FOR_DELETED,
             name,
         )
     elif unread_messages and _oldest_is_unread(status) and _is_nearly_expired(status):
         yield _warn(
             f"inbox {name!r} has {unread_messages:,} unread message(s), and the oldest may expire soon",
-            RAISE_LIMITS,
+            REMEDY_FOR_EXPIRING,
             name,
         )
 
 
 def _oldest_is_unread(status: BrokerStatus) -> bool:
-    """Return whether the subscription may still need one of the oldest fifth of the stored messages."""
-    end_of_oldest_fifth = status.first_sequence + (1 - NEARLY_FULL) * status.messages
-    # The subscription needs no message up to the sequence number `acknowledged_floor`.
+    """Return whether the inbox's unbroken run of acknowledged messages ends in the oldest fifth of the stored ones."""
+    end_of_oldest_fifth = status.first_sequence + (1 - WARNING_SHARE_OF_LIMIT) * status.messages
     return (status.acknowledged_floor or 0) < end_of_oldest_fifth
 
 
@@ -293,7 +293,7 @@ def _is_nearly_expired(status: BrokerStatus) -> bool:
     if status.max_age is None or status.first_stored_at is None:
         return False
     age_of_oldest = datetime.now(UTC) - status.first_stored_at
-    return age_of_oldest.total_seconds() >= NEARLY_FULL * status.max_age
+    return age_of_oldest.total_seconds() >= WARNING_SHARE_OF_LIMIT * status.max_age
 
 
 # --- what the database reports --------------------------------------------------------------------------
@@ -304,14 +304,14 @@ def _inbox_findings() -> Findings:
         if inbox.lost:
             yield _warn(
                 f"inbox {inbox.name!r} may have missed messages, because the broker lost data (noticed in the last day)",
-                RESEND,
+                REMEDY_FOR_LOST,
                 inbox.name,
             )
         if inbox.dropped:
             yield _warn(
                 f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "
                 "(noticed in the last day)",
-                REWIND,
+                REMEDY_FOR_DELETED,
                 inbox.name,
             )
         if inbox.health is InboxHealth.NO_WORKER:

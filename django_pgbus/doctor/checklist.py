@@ -38,7 +38,7 @@ from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_c
 from django_pgbus.schedules import doctor as schedules_doctor
 from django_pgbus.workflows import doctor as workflows_doctor
 
-STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
+STATEMENT_TIMEOUT_SECONDS: Final = 5.0
 
 # The checks that need the database, by the subject under which their findings are printed.
 CHECKS: Final[dict[str, Check]] = {
@@ -64,7 +64,7 @@ CHECKS: Final[dict[str, Check]] = {
     "schedules": schedules_doctor.check,
     "streams": streams.check,
     "brokers": brokers.check,
-    **dict(features.collect("doctor", "CHECKS")),  # those of the installed apps that are features
+    **dict(features.collect("doctor", "CHECKS")),  # Installed apps of pgbus may add their own.
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }

@@ -13,7 +13,7 @@ from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.worker.connection_budget import ConnectionBudget
 
-NEARLY_FULL: Final = 0.9  # A connection limit counts as nearly reached at this fraction.
+NEARLY_FULL_FRACTION: Final = 0.9
 
 
 class ConnectionLimit(NamedTuple):
@@ -25,7 +25,7 @@ class ConnectionLimit(NamedTuple):
 
     @property
     def used_fraction(self) -> float:
-        """Return how full the limit is."""
+        """Return a number by which limits of different sizes can be compared. A limit may be 0."""
         return self.used / max(self.allowed, 1)
 
 
@@ -48,7 +48,7 @@ def check() -> Findings:
             lowest.name,
         )
 
-    is_nearly_full = fullest.used > fullest.allowed * NEARLY_FULL
+    is_nearly_full = fullest.used > fullest.allowed * NEARLY_FULL_FRACTION
     if is_nearly_full:
         yield Finding(
             Grade.WARN,
@@ -76,7 +76,8 @@ def _read_limits() -> list[ConnectionLimit]:
 
 def _budgets_of_running_workers() -> list[ConnectionBudget]:
     """Return the most connections that each running worker process can need."""
-    # A routed consumer group needs no connection of its own, and only the code says which groups are routed.
+    # Import the consumers, because only the code says which groups are routed: these turn their entries into jobs, and
+    # need no connection of their own.
     autodiscover(send_signal=False)
     has_schedules = bool(registry.declarations) or schedule_stats.any_exists()
     has_inboxes = bool(get_settings().INBOXES)

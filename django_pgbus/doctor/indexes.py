@@ -21,7 +21,7 @@ class ExpectedIndex:
     columns: tuple[str, ...]
     is_unique: bool
     is_partial: bool = False
-    create: str  # the SQL that creates it
+    create_sql: str
 
     def matches(self, index: Any) -> bool:
         """Return whether an index in the database can serve as this one."""
@@ -34,10 +34,10 @@ class ExpectedIndex:
         return columns[: len(self.columns)] == self.columns
 
 
-def missing_indexes(model: Any, all_indexes: Sequence[Any], editor: Any) -> Findings:
-    """Report the model's indexes that are missing or differ. `all_indexes` lists the database's indexes of all tables."""
+def missing_indexes(model: Any, indexes_of_all_tables: Sequence[Any], editor: Any) -> Findings:
+    """Report the model's indexes that are missing or differ."""
     table = model._meta.db_table
-    indexes = [index for index in all_indexes if index.table_name == table]
+    indexes = [index for index in indexes_of_all_tables if index.table_name == table]
     indexes_by_name = {index.name: index for index in indexes}
 
     for expected in expected_indexes(model, editor):
@@ -52,7 +52,9 @@ def missing_indexes(model: Any, all_indexes: Sequence[Any], editor: Any) -> Find
 
 def _missing_index(expected: ExpectedIndex) -> Finding:
     label = expected.name or f"on ({', '.join(expected.columns)})"
-    return Finding(Grade.FAIL, "tables", f"the index {label} of {expected.table} is missing", expected.create, label)
+    return Finding(
+        Grade.FAIL, "tables", f"the index {label} of {expected.table} is missing", expected.create_sql, label
+    )
 
 
 def _different_index(expected: ExpectedIndex, index: Any) -> Finding:
@@ -61,7 +63,7 @@ def _different_index(expected: ExpectedIndex, index: Any) -> Finding:
         "tables",
         f"the index {expected.name} of {expected.table} differs from the model: it is on "
         f"({', '.join(index.columns)}), expected ({', '.join(expected.columns)})",
-        f"DROP INDEX CONCURRENTLY {expected.name}; {expected.create}",
+        f"DROP INDEX CONCURRENTLY {expected.name}; {expected.create_sql}",
         expected.name,
     )
 
@@ -78,7 +80,7 @@ def expected_indexes(model: Any, editor: Any) -> Iterator[ExpectedIndex]:
             columns=_columns_of(model, index),
             is_unique=False,
             is_partial=index.condition is not None,
-            create=f"{index.create_sql(model, editor, concurrently=True)};",
+            create_sql=f"{index.create_sql(model, editor, concurrently=True)};",
         )
     for constraint in model._meta.constraints:
         if isinstance(constraint, models.UniqueConstraint):
@@ -88,7 +90,7 @@ def expected_indexes(model: Any, editor: Any) -> Iterator[ExpectedIndex]:
                 columns=_columns_of(model, constraint),
                 is_unique=True,
                 is_partial=constraint.condition is not None,
-                create=f"{constraint.create_sql(model, editor)};",
+                create_sql=f"{constraint.create_sql(model, editor)};",
             )
 
 
@@ -99,16 +101,16 @@ def _indexes_of_fields(model: Any) -> Iterator[ExpectedIndex]:
 
     key_fields = getattr(meta, "pk_fields", [meta.pk])  # A composite primary key has several.
     key_columns = tuple(field.column for field in key_fields)
-    create = f"ALTER TABLE {table} ADD PRIMARY KEY ({', '.join(key_columns)});"
-    yield ExpectedIndex(table=table, columns=key_columns, is_unique=True, create=create)
+    create_sql = f"ALTER TABLE {table} ADD PRIMARY KEY ({', '.join(key_columns)});"
+    yield ExpectedIndex(table=table, columns=key_columns, is_unique=True, create_sql=create_sql)
 
     for field in meta.local_concrete_fields:
         if field.unique and not field.primary_key and field.column is not None:
-            create = f"ALTER TABLE {table} ADD UNIQUE ({field.column});"
-            yield ExpectedIndex(table=table, columns=(field.column,), is_unique=True, create=create)
+            create_sql = f"ALTER TABLE {table} ADD UNIQUE ({field.column});"
+            yield ExpectedIndex(table=table, columns=(field.column,), is_unique=True, create_sql=create_sql)
         elif field.db_index and not field.unique:
-            create = f"CREATE INDEX CONCURRENTLY ON {table} ({field.column});"
-            yield ExpectedIndex(table=table, columns=(field.column,), is_unique=False, create=create)
+            create_sql = f"CREATE INDEX CONCURRENTLY ON {table} ({field.column});"
+            yield ExpectedIndex(table=table, columns=(field.column,), is_unique=False, create_sql=create_sql)
 
 
 def _columns_of(model: Any, index: Any) -> tuple[str, ...]:

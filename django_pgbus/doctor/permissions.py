@@ -7,9 +7,8 @@ from typing import Any, Final
 from django_pgbus.doctor import permissions_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 
-# The functions that pgbus calls.
-# Every role may execute them by default, but a hardened server may have revoked that privilege.
-FUNCTIONS: Final = (
+# Every role may execute these by default, but a hardened server may have revoked that privilege.
+CALLED_FUNCTIONS: Final = (
     "pg_advisory_unlock",
     "pg_advisory_xact_lock",
     "pg_advisory_xact_lock_shared",
@@ -55,7 +54,7 @@ def _missing_privileges(role: str) -> Findings:
     if not any(relation.name == "pgbus_messages" for relation in relations):
         yield from _why_tables_are_invisible(role)
 
-    for function in permissions_sql.FORBIDDEN_FUNCTIONS.rows(names=list(FUNCTIONS)):
+    for function in permissions_sql.FORBIDDEN_FUNCTIONS.rows(names=list(CALLED_FUNCTIONS)):
         yield _missing_privilege(role, "EXECUTE", function.name, kind="FUNCTION ")
     for view in permissions_sql.FORBIDDEN_VIEWS.rows(names=list(VIEWS)):
         yield _missing_privilege(role, "SELECT", view.name)
@@ -99,7 +98,7 @@ def _relation_findings(role: str, relation: Any) -> Findings:
             f"ALTER TABLE {relation.name} DISABLE ROW LEVEL SECURITY, or ALTER ROLE {_quoted(role)} BYPASSRLS.",
             relation.name,
         )
-    if relation.is_unmanaged:  # only for a stream's table; `manager` is the role that should own it
+    if relation.is_unmanaged:  # Only a stream's table has partitions.
         yield Finding(
             Grade.WARN,
             "permissions",

@@ -102,9 +102,7 @@ CLOSED_SCHEMAS = Statement(
     """
 )
 
-# Find the functions that pgbus needs and this role may not execute.
-# Every role may execute these functions unless that privilege was revoked. The trigger function is not included,
-# because PostgreSQL checks its privilege only when a trigger is created.
+# The caller names no trigger function, because PostgreSQL checks that privilege only when a trigger is created.
 FORBIDDEN_FUNCTIONS = Statement(
     sql="""
     SELECT routine.oid::regprocedure::text AS name
@@ -117,7 +115,6 @@ FORBIDDEN_FUNCTIONS = Statement(
     """
 )
 
-# Find those of the named system views that this role may not read.
 FORBIDDEN_VIEWS = Statement(
     sql="""
     SELECT wanted.name

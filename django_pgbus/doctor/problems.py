@@ -15,7 +15,6 @@ from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
 from django_pgbus.reporting.health import Problem, health_report
 from django_pgbus.reprs import escaped
 
-# The check that shows a problem is found by the problem's code, or else by its admin page.
 SUBJECTS_BY_CODE: Final = {"unresponsive_workers": "heartbeats", "dead_rows": "autovacuum"}
 SUBJECTS_BY_PAGE: Final = {
     "worker": "workers",
@@ -62,7 +61,7 @@ CODES_THAT_CHECKS_FIND: Final = frozenset(
 
 
 def read() -> Sequence[Problem] | Exception:
-    """Return the problems, or the error that kept them from being read."""
+    """Return the problems. An error is returned too, not raised, so that the caller's cache keeps it for all checks."""
     try:
         return health_report().problems
     except Exception as error:
@@ -70,7 +69,7 @@ def read() -> Sequence[Problem] | Exception:
 
 
 def merged(subject: str, findings: Findings, read_problems: Callable[[], Sequence[Problem] | Exception]) -> Findings:
-    """Yield a check's findings and the problems of its subject. `read_problems` returns the result of `read()`."""
+    """Yield a check's findings and the problems of its subject."""
     if subject not in SUBJECTS_WITH_PROBLEMS:
         yield from findings
         return
@@ -93,21 +92,29 @@ def _subject_of(problem: Problem) -> str:
 
 def _merge(subject: str, findings: Findings, problems: Sequence[Problem]) -> Findings:
     """Yield the findings, except each "ok" that a problem contradicts, and then the problems that they have missed."""
-    reported_objects: set[str] = set()
+    faulty_objects: set[str] = set()
     for finding in findings:
-        if finding.grade is Grade.OK:
-            if finding.subject == subject and _is_contradicted(finding, problems):
-                continue
-        elif finding.where:
-            # A complaint about one object also covers a problem that names none, such as "2 schedules are late".
-            reported_objects |= {finding.where, ""}
+        is_ok = finding.grade is Grade.OK
+        # A check may also report on another subject, as "transactions" does on "snapshots".
+        if is_ok and finding.subject == subject and _is_contradicted(finding, problems):
+            continue
+        if not is_ok and finding.where:
+            faulty_objects.add(finding.where)
         yield finding
 
     for problem in problems:
-        is_reported = problem.code in CODES_THAT_CHECKS_FIND and problem.where in reported_objects
-        if not is_reported:
+        if not _has_check_reported(problem, faulty_objects):
             text = escaped(f"{problem.subject}: {problem.cause}").removesuffix(".")
             yield Finding(Grade.WARN, subject, text, problem.action or "See the admin's overview.", problem.where)
+
+
+def _has_check_reported(problem: Problem, faulty_objects: set[str]) -> bool:
+    if problem.code not in CODES_THAT_CHECKS_FIND:
+        return False
+    if problem.where:
+        return problem.where in faulty_objects
+    # A summary such as "2 schedules are late" adds nothing once the check has complained of a schedule by name.
+    return bool(faulty_objects)
 
 
 def _is_contradicted(ok_finding: Finding, problems: Sequence[Problem]) -> bool:

@@ -21,7 +21,7 @@ from django_pgbus.schedules import registry
 # do not run with missing migrations (W010) or from a tenant's own tables (W025).
 FAILING_WARNINGS: Final = {"pgbus.W010", "pgbus.W025"}
 APP_LABEL: Final = "pgbus"
-MAX_MODELS_LISTED: Final = 5  # The most models that one finding names.
+MAX_MODELS_LISTED: Final = 5
 
 
 def configuration() -> Findings:
@@ -32,7 +32,7 @@ def configuration() -> Findings:
 
 
 def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str) -> Findings:
-    """Yield a finding for each pgbus system check message, or one OK finding with the text `ok_text` if there are none."""
+    """Turn the system checks' messages into findings, leaving out those of other apps and the silenced ones."""
     pgbus_messages = [message for message in messages if _is_from_pgbus(message) and not message.is_silenced()]
     for message in pgbus_messages:
         text = f"{message.msg} ({message.id})"

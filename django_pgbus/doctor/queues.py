@@ -40,6 +40,7 @@ def check() -> Findings:
     for name in failing_queues:
         yield Finding(Grade.WARN, "queues", f"no recent run in {name!r} has succeeded", "See pgbus errors.", name)
 
+    # If jobs wait and no worker runs, nothing is "ok", and each backlog has its finding already.
     if workers and not failing_queues:
         text = f"{len(workers)} running worker(s), serving {served_backlogs} queue(s) with jobs"
         yield Finding(Grade.OK, "queues", text)
@@ -53,16 +54,15 @@ def _served_queue_names(backlogs: Sequence[Any], workers: Sequence[WorkerStats])
     return names | {backlog.queue for backlog in backlogs if serving(backlog.queue, workers)}
 
 
-def _paused_finding(backlog: Any, slots: HeldSlots | None) -> Finding:
-    """`slots` describes the concurrency slots that the queue's jobs hold, if any."""
+def _paused_finding(backlog: Any, concurrency_slots: HeldSlots | None) -> Finding:
     if backlog.paused_until:
         end = f"{backlog.paused_until:%Y-%m-%d %H:%M:%S%z}"
         remedy = f"The pause ends at {end}. Resume it earlier on the admin's Queues page."
     else:
         remedy = "Resume it on the Queues page of the admin."
-    if slots is not None:
+    if concurrency_slots is not None:
         with override(None):  # The doctor writes only English.
-            remedy += " " + slots.explain_pause()
+            remedy += " " + concurrency_slots.explain_pause()
 
     by_whom = f" by {backlog.paused_by}" if backlog.paused_by else ""
     text = f"{backlog.queue!r} is paused{by_whom}, {Count.capped(backlog.jobs)} job(s) waiting"
@@ -83,10 +83,9 @@ def _unserved_finding(backlog: Any, served_names: Collection[str]) -> Finding:
 def _failing_queues(workers: Sequence[WorkerStats]) -> list[str]:
     """Return the queues whose recent runs have all failed, except those that are paused or have no worker."""
     paused_queues = pauses().queues
-    paces_by_queue = or_empty(paces)  # empty if the statistics of runs cannot be read
     return [
         name
-        for name, pace in paces_by_queue.items()
+        for name, pace in or_empty(paces).items()
         if pace.is_shown_as_failing(is_served=bool(serving(name, workers)), is_paused=name in paused_queues)
     ]
 

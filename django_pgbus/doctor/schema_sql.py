@@ -85,7 +85,6 @@ ENABLED_TRIGGERS = Statement(
     """
 )
 
-# Tell whether a function of this name exists, whatever its arguments.
 FUNCTION_EXISTS = Statement(
     sql="""
     SELECT EXISTS (SELECT FROM pg_proc WHERE proname = %(name)s::name AND pg_function_is_visible(oid)) AS is_there

@@ -14,8 +14,7 @@ from django_pgbus.doctor import server_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_SECONDS, Listener
 
-# The newest PostgreSQL version that pgbus is tested with. A system check enforces the oldest.
-NEWEST_POSTGRES: Final = 19
+NEWEST_TESTED_POSTGRES: Final = 19  # A system check enforces the oldest version.
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
 
 
@@ -40,13 +39,13 @@ def _server_finding(row: Any) -> Finding:
         )
 
     major_version = row.number // 10_000  # 180001 stands for 18.1.
-    if major_version > NEWEST_POSTGRES:
+    if major_version > NEWEST_TESTED_POSTGRES:
         return Finding(
             Grade.WARN,
             "database",
             f"PostgreSQL {row.version} on alias {alias!r} is newer than the versions that this pgbus release "
             "was tested with",
-            f"Use PostgreSQL {NEWEST_POSTGRES}, or upgrade pgbus.",
+            f"Use PostgreSQL {NEWEST_TESTED_POSTGRES}, or upgrade pgbus.",
             alias,
         )
     return Finding(Grade.OK, "database", f"PostgreSQL {row.version} on alias {alias!r}", where=alias)
@@ -81,7 +80,7 @@ def notifications() -> Findings:
     listen_alias = get_settings().LISTEN_DATABASE or alias
     with closing(Listener()) as listener:
         listener.open()
-        # First see whether the listener receives a notification that is sent on its own alias.
+        # The self-test sends on the listener's own alias. That tells a pooler apart from an alias for the wrong database.
         can_listen, _other_notifications = listener.self_test()
         test = _test_notification(listener) if can_listen else None
 

@@ -15,7 +15,7 @@ class Rule:
     """A rule for one PostgreSQL setting, and the finding for a value that breaks it."""
 
     name: str
-    is_wrong: Callable[[str], bool]  # tests the setting's value in a new session; times are in milliseconds
+    is_wrong: Callable[[str], bool]  # gets the value that a new session has, with times in milliseconds
     grade: Grade
     text: str  # follows the setting's name, and may contain {value}
     remedy: str  # may contain {name}
@@ -26,8 +26,7 @@ def _equals(wrong_value: str) -> Callable[[str], bool]:
 
 
 def _is_shorter_than(*, seconds: float) -> Callable[[str], bool]:
-    """Return a test for a timeout that is too short. A value of 0 turns a timeout off."""
-    return lambda milliseconds: 0 < float(milliseconds) < seconds * 1000
+    return lambda milliseconds: 0 < float(milliseconds) < seconds * 1000  # A value of 0 turns a timeout off.
 
 
 SERVER_REMEDY: Final = "Turn it on in postgresql.conf."
@@ -129,7 +128,7 @@ RULES: Final = (
 
 
 def check() -> Findings:
-    """Check the PostgreSQL settings against `RULES`."""
+    """Check the settings that a new session of this role gets, and not those of the doctor's own session."""
     names = [rule.name for rule in RULES]
     values = {row.name: row.value for row in server_sql.SETTINGS.rows(names=[*names, "jit"])}
     if values.get("jit") == "off":  # The threshold then has no effect.

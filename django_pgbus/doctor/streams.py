@@ -35,8 +35,8 @@ from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import autodiscover
 
-MAX_STREAMS: Final = 200  # Only the first streams by name are checked in full.
-MAX_NAMES: Final = 5  # in one finding
+MAX_CHECKED_STREAMS: Final = 200
+MAX_LISTED_NAMES: Final = 5
 STALL_REMEDIES: Final = {
     StallCause.FAILING_ENTRY: "The stream's admin page leads to the entry and its traceback.",
     StallCause.OPEN_TRANSACTION: "End that transaction. To keep such waits short, append to streams just before committing.",
@@ -48,7 +48,7 @@ def check() -> Iterator[Finding]:
     """Check for problems that stop consumer groups or keep old stream entries from being deleted."""
     # Import the modules that declare streams and consumers. Import errors are left to the system checks.
     autodiscover(send_signal=False)
-    stored_streams = stats.overview(MAX_STREAMS)
+    stored_streams = stats.overview(MAX_CHECKED_STREAMS)
     snapshot = read_snapshot()
 
     findings = [
@@ -72,7 +72,6 @@ def check() -> Iterator[Finding]:
 
 
 def _summary(stored_streams: list[StreamState]) -> Finding:
-    """Return the line that counts the streams and groups, and says how far the slowest group is behind."""
     stored_groups = _groups_of(stored_streams)
     text = f"{len(stored_streams)} stream(s), {len(stored_groups)} group(s)"
     if stored_groups:
@@ -86,10 +85,8 @@ def _groups_of(stored_streams: list[StreamState]) -> list[GroupState]:
 
 
 def _missing_streams(stored_streams: list[StreamState]) -> Iterator[Finding]:
-    """Report streams that are declared in code but missing from the database."""
     # If the list was cut off at the limit, a stream that is not in it may exist all the same.
-    is_complete = len(stored_streams) < MAX_STREAMS
-    if is_complete:
+    if len(stored_streams) < MAX_CHECKED_STREAMS:
         stored_names = {stream.name for stream in stored_streams}
         for name in sorted(set(streams) - stored_names):
             yield Finding(
@@ -147,7 +144,7 @@ def _outdated_tables() -> Iterator[Finding]:
 def _publications() -> Iterator[Finding]:
     """Report publications of streams. Logical replication does not create new partitions on the subscriber."""
     for row in logs_sql.PUBLICATIONS.rows():
-        names = first_few(row.streams, MAX_NAMES)
+        names = first_few(row.streams, MAX_LISTED_NAMES)
         if row.is_via_root:
             # The publication has `publish_via_partition_root`, which is half of the remedy below. The other half is on
             # the subscriber, which this database cannot see.
@@ -196,7 +193,7 @@ def _inactive_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot
     """Report consumer groups that are not declared in code, are paused, have no worker, or back off."""
     awaited_names = _awaited_group_names()
     for stream in stored_streams:
-        if stream.more_groups:  # `stream.groups` holds only the first ones by name.
+        if stream.more_groups:
             yield Finding(
                 Grade.OK,
                 "streams",
@@ -230,8 +227,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
         )
 
     # `_groups_never_run()` and `_halted_groups()` report these.
-    is_halted = group.halt_reason is not None
-    if is_awaited or is_halted:
+    if is_awaited or group.halt_reason is not None:
         return None
 
     # A stalled group has work too, whatever the count of its unhandled entries says.
@@ -245,7 +241,6 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             name,
         )
 
-    # The handler has raised TryLater, so the whole group waits before it tries again.
     if group.backoff is not None:
         return Finding(
             Grade.WARN,
@@ -294,9 +289,8 @@ def _loss_if_deleted(group: GroupState) -> str:
     noun = "entry" if group.unhandled == Count(1) else "entries"
     loss = f"{group.unhandled or 'no'} unhandled {noun}"
 
-    # `dead` counts the group's dead letters. `ready` and `running` count its retry entries, waiting and claimed.
-    has_failed_entries = any(count.number for count in (group.dead, group.ready, group.running))
-    if has_failed_entries:
+    retry_entries = group.ready.number + group.running.number
+    if group.dead.number or retry_entries:
         loss += ", and discards its dead and retrying entries"
     return loss
 
@@ -332,8 +326,7 @@ def _undeclared_streams() -> Iterator[Finding]:
     """
     for name, declared in sorted(streams.items()):
         readers = ", ".join(consumer.name for _, consumer in sorted(consumers.items()) if consumer.stream == name)
-        is_only_named_by_consumers = not declared.has_stream_object
-        if readers and is_only_named_by_consumers:
+        if readers and not declared.has_stream_object:
             yield Finding(
                 Grade.WARN,
                 "streams",
@@ -386,9 +379,8 @@ def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:
 
 
 def _groups_holding_back_retention(stored_streams: list[StreamState]) -> Iterator[Finding]:
-    """Report groups that are so far behind that their stream cannot remove its expired entries."""
-    # `pinned_by` lists the groups whose oldest unfinished entry is older than the stream's retention.
-    if not any(stream.pinned_by for stream in stored_streams):
+    """Report groups that pin their stream: they are so far behind that it cannot remove its expired entries."""
+    if not any(stream.pinned_by for stream in stored_streams):  # This usually saves the query below.
         return
 
     # Retention does not wait for a group that a failed deploy created long ago, and that no worker has ever run.
@@ -436,21 +428,19 @@ def repair_cursor(name: str, *, force: bool = False) -> str:
     if not force:
         _require_no_workers(name, group_id)
 
-    # Accept the stream as it is now. The group has taken the entries up to `claimed`, and finished those up to `committed`.
-    claimed, committed = groups.repair(stream, group)
+    last_claimed, last_handled = groups.repair(stream, group)
     message = (
-        f"Repaired the cursor of {name}. The group continues after position {claimed:,}. Entries up to "
-        f"{committed:,} still count as handled."
+        f"Repaired the cursor of {name}. The group continues after position {last_claimed:,}. Entries up to "
+        f"{last_handled:,} still count as handled."
     )
 
-    # A repair never moves the cursor, so one that is past the end of the stream, for example, still needs a rewind.
+    # A repair only makes the cursor accept the current table. One that is past the end of the stream still needs a rewind.
     if remaining_reason := _halt_reason(name, group_id):
         message += f" The group is still halted: {remaining_reason}"
     return message
 
 
 def _require_no_workers(name: str, group_id: int) -> None:
-    """Raise CannotRepair if a running worker consumes the group, or any worker has an unexpired lease on its entries."""
     advice = (
         "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
         "wait for its lease to expire or use --force."
@@ -464,7 +454,6 @@ def _require_no_workers(name: str, group_id: int) -> None:
 
 
 def _halt_reason(name: str, group_id: int) -> str | None:
-    """Return why the group is halted, or None if it is not. Raise CannotRepair if it has no cursor."""
     rows = _read_cursors([group_id])
     if not rows:
         raise CannotRepair(f"{name} has no cursor. A worker creates it at startup.")

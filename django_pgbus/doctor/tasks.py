@@ -9,16 +9,15 @@ from django_pgbus.execution.runnable import kind_of, load_path
 from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
 from django_pgbus.reporting.health import sql as health_sql
 
-# How many of each job table's oldest rows are checked for tasks that cannot be imported.
-TASK_SAMPLE_ROWS: Final = 10_000
-MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
+SAMPLED_JOBS_PER_TABLE: Final = 10_000
+MAX_FINDINGS: Final = 20
 
 
 def check() -> Findings:
     """Check that this process can import the task or handler of each waiting job."""
     jobs_by_path: Counter[str] = Counter()
     errors_by_path: dict[str, BaseException] = {}
-    for row in health_sql.TASKS.rows(rows=TASK_SAMPLE_ROWS):
+    for row in health_sql.TASKS.rows(rows=SAMPLED_JOBS_PER_TABLE):
         jobs_by_path[row.task] += row.jobs  # A path has a row for each kind of job, such as tasks and events.
         try:
             load_path(row.task, kind_of(row.topic))
@@ -39,7 +38,7 @@ def check() -> Findings:
 
 
 def _import_failure(path: str, jobs: int, error: BaseException) -> Finding:
-    or_more = " or more" if jobs >= TASK_SAMPLE_ROWS else ""  # Only a sample of the jobs was counted.
+    or_more = " or more" if jobs >= SAMPLED_JOBS_PER_TABLE else ""
     return Finding(
         Grade.FAIL,
         "tasks",

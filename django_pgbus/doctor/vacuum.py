@@ -13,12 +13,10 @@ from typing import Any, Final
 from django_pgbus.doctor import vacuum_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 from django_pgbus.reporting.health import sql as health_sql
-from django_pgbus.reporting.health.database import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
+from django_pgbus.reporting.health.database import MAX_HARMLESS_DEAD_ROWS, MAX_TRANSACTION_AGE_SECONDS
 
-# If a database snapshot's age in seconds is unknown, warn when it is more than this many transactions old.
 MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = 1_000_000
-# The expected fillfactor of the tables that keep free space on each page for updated row versions.
-# A test compares the values with the migrations.
+# These tables keep free space on each page for updated row versions. A test compares the values with the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
 
 
@@ -46,7 +44,6 @@ def tables() -> Findings:
 
 
 def _table_findings(table: Any) -> Findings:
-    """Report a table that has autovacuum turned off, too many dead rows, or an unexpected fillfactor."""
     if table.switched_off:
         yield Finding(
             Grade.FAIL,
@@ -55,7 +52,7 @@ def _table_findings(table: Any) -> Findings:
             f"ALTER TABLE {table.name} RESET (autovacuum_enabled, toast.autovacuum_enabled);",
             table.name,
         )
-    if table.dead > max(DEAD_ROWS_THRESHOLD, table.live):
+    if table.dead > max(MAX_HARMLESS_DEAD_ROWS, table.live):
         if table.since is None:
             last_vacuum = "not vacuumed since the statistics were reset"
         else:

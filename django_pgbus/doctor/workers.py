@@ -18,7 +18,7 @@ from django_pgbus.reprs import first_few
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats, mark_gone
 
-MAX_NAMES: Final = 5  # in one finding
+MAX_LISTED_NAMES: Final = 5
 MAX_AWAITED_KEYS: Final = 20
 
 
@@ -34,7 +34,8 @@ def versions() -> Findings:
     other_versions = [version for version in running_versions if version != own_version]
     if other_versions:
         listing = ", ".join(
-            f"{version} ({first_few(sorted(names_by_version[version]), MAX_NAMES)})" for version in running_versions
+            f"{version} ({first_few(sorted(names_by_version[version]), MAX_LISTED_NAMES)})"
+            for version in running_versions
         )
         yield Finding(
             Grade.WARN,
@@ -61,7 +62,8 @@ def heartbeats() -> Findings:
         yield Finding(Grade.OK, "heartbeats", "no worker is unresponsive")
 
     if gone_names := [worker.name for worker in unresponsive if worker.is_gone]:
-        text = f"{len(gone_names)} worker(s) are gone and left no work to recover: {first_few(gone_names, MAX_NAMES)}"
+        listing = first_few(gone_names, MAX_LISTED_NAMES)
+        text = f"{len(gone_names)} worker(s) are gone and left no work to recover: {listing}"
         yield Finding(Grade.OK, "heartbeats", text)
 
     if stopped_workers := [worker for worker in unresponsive if not worker.is_gone]:
@@ -72,7 +74,7 @@ def heartbeats() -> Findings:
         yield Finding(
             Grade.WARN,
             "heartbeats",
-            f"{len(stopped_workers)} worker(s) stopped sending heartbeats: {first_few(descriptions, MAX_NAMES)}",
+            f"{len(stopped_workers)} worker(s) stopped sending heartbeats: {first_few(descriptions, MAX_LISTED_NAMES)}",
             "Check whether the process was killed, hangs or lost its database connection. Running workers requeue its "
             "jobs, and this warning ends once it holds no work and has been unresponsive for five minutes.",
             stopped_workers[0].name,
@@ -127,7 +129,7 @@ def overrides() -> Findings:
     running_workers = [worker for worker in worker_stats.workers() if worker.takes_jobs]
     older_names = [worker.name for worker in running_workers if requirements.OVERRIDES not in worker.features]
     if older_names:
-        listing = first_few(older_names, MAX_NAMES)
+        listing = first_few(older_names, MAX_LISTED_NAMES)
         yield Finding(
             Grade.WARN,
             "overrides",

@@ -250,8 +250,8 @@ class ConnectedLoop(Loop):
 
     def silent_for(self) -> float:
         """Return for how many seconds the running statement has had no response. Thread-safe."""
-        answers = getattr(self._connection, "pgbus_answers", None)
-        return 0.0 if answers is None else float(answers.silent_for)
+        detector = getattr(self._connection, "pgbus_stall_detector", None)
+        return 0.0 if detector is None else float(detector.silent_for)
 
     def is_loss(self, error: BaseException) -> bool:
         """Return whether `error` was caused by a lost connection rather than by the statement."""

@@ -14,10 +14,10 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.postgres import optional_settings
 
-CANCEL_TIMEOUT_SECONDS: Final = 2.0  # how long to wait for the server to accept a cancel request
-# Seconds between cancel requests. They are repeated because the server ignores one that arrives before the statement.
+REQUEST_TIMEOUT_SECONDS: Final = 2.0
+# Cancel requests are repeated, because the server ignores one that arrives before the statement.
 CANCEL_RETRY_SECONDS: Final = 0.2
-MAX_CANCEL_SECONDS: Final = 5.0  # seconds after which the connection is broken off instead
+MAX_CANCEL_SECONDS: Final = 5.0
 # A pooler accepts and ignores cancel requests while the statement waits for a server connection. After this many
 # requests, the connection is broken off without waiting for `MAX_CANCEL_SECONDS`.
 MAX_POOLER_REQUESTS: Final = 5
@@ -34,6 +34,7 @@ _JOB_SETTINGS: Final = {
     # This timeout would fail a job that pauses before a query.
     "idle_session_timeout": 0,
 }
+# For a job that calls `Cursor.stream()`, and so may pause between rows for any time.
 RESET_TCP_TIMEOUT: Final = b"RESET tcp_user_timeout"
 
 
@@ -68,7 +69,7 @@ class Cancellation:
             return False
 
         with contextlib.suppress(psycopg.Error):
-            self._session.cancel_safe(timeout=CANCEL_TIMEOUT_SECONDS)
+            self._session.cancel_safe(timeout=REQUEST_TIMEOUT_SECONDS)
             self._accepted_requests += 1
         self._next_request_at = time.monotonic() + CANCEL_RETRY_SECONDS
         return True
@@ -109,5 +110,7 @@ def abort_on_disconnect(session: Any) -> None:
 
     vars(session)["pgbus_direct"] = False  # If the statement fails, it is not tried again.
     with contextlib.suppress(psycopg.DatabaseError):
-        has_no_pooler = optional_settings.apply(session, _JOB_SETTINGS, overriding={"idle_session_timeout"})
-        vars(session)["pgbus_direct"] = has_no_pooler
+        # Behind a pooler, this applies nothing and returns False.
+        vars(session)["pgbus_direct"] = optional_settings.apply(
+            session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
+        )

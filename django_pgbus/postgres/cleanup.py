@@ -36,14 +36,14 @@ def is_changed(connection: Any) -> bool:
     state = state_of(session)
     if state is None:  # No job has used the session.
         return False
-    if driver_options(session) != state.options:
+    if driver_options(session) != state.options:  # Setting `read_only`, for example, sends no statement to notice.
         mark_changed(session)
     return state.changed
 
 
 def close(connection: Any) -> None:
     """Close a connection that no thread is using, whatever state it is in and whichever thread opened it."""
-    if is_changed(connection):
+    if is_changed(connection):  # The next job must not find its advisory locks, for example, still held.
         discard(connection.connection)
     with contextlib.suppress(Exception), shared(connection):
         connection.close()

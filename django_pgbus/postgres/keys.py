@@ -8,8 +8,7 @@ from typing import Final
 
 from django_pgbus.exceptions import InvalidKey
 
-# Longer keys are hashed, because an index entry may use at most a third of a page.
-MAX_KEY_BYTES: Final = 255
+MAX_KEY_BYTES: Final = 255  # An index entry may use at most a third of a page.
 MAX_LABEL_CHARACTERS: Final = 1000
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")

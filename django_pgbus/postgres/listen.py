@@ -23,8 +23,7 @@ from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_conne
 
 CHANNEL: Final = "pgbus"
 SELF_TEST_SECONDS: Final = 2.0
-# How many times `_is_transaction_pooled` compares server pids. Once is not enough, because a busy pooler may give a
-# client the same server session twice by chance.
+# One round is not enough, because a busy pooler may give a client the same server session twice by chance.
 POOLER_TEST_ROUNDS: Final = 5
 
 
@@ -63,7 +62,7 @@ class Listener:
 
     @property
     def connected(self) -> bool:
-        """Return whether a session is open."""
+        """Return False before `open()`, and once the session is closed or known to be lost."""
         return self._session is not None and not self._session.closed
 
     def open(self) -> None:
@@ -83,6 +82,7 @@ class Listener:
         # Start from a new connection, because this thread's may predate a change to `connections.settings`.
         threads_connection = connections[alias]
         connections[alias] = connections.create_connection(alias)
+        # This replaces the thread's connection too. The listener needs only the session, so `finally` undoes that.
         connection = own_connection("listen")
         try:
             connection.connect()
@@ -101,7 +101,7 @@ class Listener:
             self._is_listening = True
 
     def close(self) -> None:
-        """Close the session if there is one."""
+        """Stop listening. It is safe to call this twice, or before `open()`."""
         session = self._session
         self._session = None
         if session is not None:
@@ -191,8 +191,8 @@ def _is_transaction_pooled(connection: psycopg.Connection[Any], another: psycopg
     our_pids = set()
     their_pids = set()
     for _ in range(POOLER_TEST_ROUNDS):
-        # Read each client's server pid twice. Otherwise a pooler that alternates between two sessions would always give
-        # each client the same one.
+        # Read our pid twice in a row. If the clients took strict turns, a pooler that alternates between two sessions
+        # would always give each client the same one.
         our_pids |= {_server_pid(connection), _server_pid(connection)}
         their_pids.add(_server_pid(another))
     return len(our_pids) > 1 or bool(our_pids & their_pids)

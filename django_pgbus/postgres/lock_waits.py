@@ -3,6 +3,8 @@ Limit for how long a thread that serves all consumer groups or live clients of a
 
 A rewind, for example, locks a group's rows until its caller commits. The thread repeats its own statements later. Nothing
 would repeat those of a signal's receiver, so they keep the project's own limit.
+
+`LOCK_WAITS.hold()` sets `lock_timeout` for all later statements of the thread's connection.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ def limit() -> None:
     """Apply the limit to this thread's dedicated connection, except while the receivers of a signal run."""
     project_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
     LOCK_WAITS.hold(lock_timeout=LIMIT)
+    # pgbus's signals call their receivers inside this context manager.
     signals.this_thread.around_receivers = partial(_lifted, connections[database()], project_limit)
 
 

@@ -13,8 +13,8 @@ from psycopg.rows import dict_row
 
 from django_pgbus.postgres.statement import Statement
 
-# A pooler reports another pid than the server. Only the source tells whether the project has set a value, because an
-# unset `tcp_*` setting shows the operating system's default.
+# `pid` is the one that the client was told at login. A pooler makes that up, and then nothing is set.
+# Only `source` tells whether the project has set a value, because an unset `tcp_*` setting shows the system's default.
 APPLY = Statement(
     sql="""
     SELECT pg_backend_pid() = %(pid)s::bigint AS is_direct,

@@ -12,8 +12,7 @@ from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.postgres.statement import Statement
 
 BACKEND_PID = Statement(sql="SELECT pg_backend_pid() AS backend")
-# Settings that are not sent through a pooler. SET LOCAL ends with the transaction, so settings that matter between
-# transactions would have no effect.
+# SET LOCAL ends with the transaction, so settings that matter between transactions would have no effect.
 SKIPPED_SETTINGS = frozenset({"idle_session_timeout", "plan_cache_mode"})
 TRANSACTION_EQUIVALENTS = {"default_transaction_isolation": "transaction_isolation"}
 
@@ -48,7 +47,7 @@ class LocalSettingsWrapper:
         self._prefix = LocalSettings(self._settings)
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
-        """Execute the settings and the statement, and advance the cursor to the statement's result."""
+        """Django calls this for every statement of the connection, including those of the project's signal receivers."""
         # For a receiver's `iterator()`, psycopg puts the text inside DECLARE, which accepts only a query.
         declares_cursor = isinstance(context["cursor"].cursor, ServerCursor)
         if many or declares_cursor or command_of(sql) not in PREFIXED_COMMANDS:

@@ -17,12 +17,13 @@ T = TypeVar("T")
 
 DISK_FULL = "53100"
 LOCK_NOT_AVAILABLE = "55P03"
-# The SQLSTATEs of a serialization failure, a deadlock and a lock timeout.
-CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
+SERIALIZATION_FAILURE = "40001"
+DEADLOCK = "40P01"
+CONFLICTS = frozenset({SERIALIZATION_FAILURE, DEADLOCK, LOCK_NOT_AVAILABLE})
 MAX_ATTEMPTS = 5
 # The SQLSTATEs of `idle_in_transaction_session_timeout` and `transaction_timeout`, which end the session.
 TRANSACTION_TIMEOUTS = frozenset({"25P03", "25P04"})
-# How long a job's thread repeats the write of finished work while `is_busy()`. The value itself may be what times out.
+# A job's thread gives up storing its finished work after this long of `is_busy()`: a huge result may time out every time.
 MAX_BUSY_SECONDS = 3600.0
 CONNECTION_ERRORS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
 # Matches the error messages of a failed login, which libpq reports only as text, without a SQLSTATE. A message that is
@@ -40,7 +41,7 @@ def sqlstate(error: BaseException) -> str | None:
 
 
 def is_conflict(error: BaseException) -> bool:
-    """Return whether the error is a serialization failure, a deadlock or a lock timeout."""
+    """Return whether another transaction was in the way, so that trying again may succeed."""
     return sqlstate(error) in CONFLICTS
 
 

@@ -79,7 +79,7 @@ class _Blocker(NamedTuple):
     """A transaction that is in the way of a change."""
 
     table: str
-    is_maintenance: bool  # It holds the lock of a vacuum.
+    holds_vacuum_lock: bool
     age_milliseconds: float
     session: str  # such as "pid 42 (shop, gunicorn, idle in transaction, open for 90 s)"
 
@@ -95,7 +95,7 @@ def run_with_retries(
     """
     Call `change` in a transaction until it gets its locks, and return its result. Raise CommandError after ten minutes.
 
-    title: the subject of the messages, such as "Migration pgbus.0014_interrupt_requested".
+    title: such as "Migration pgbus.0014_interrupt_requested".
     concurrently: `change` builds or drops indexes concurrently. It runs outside a transaction and must be repeatable.
     """
     started_at = time.monotonic()
@@ -118,7 +118,8 @@ def run_with_retries(
             if not is_conflict(error):
                 raise
             blockers = _blockers(connection, locked_names, snapshots=concurrently)
-            vacuumed_tables = {blocker.table for blocker in blockers if blocker.is_maintenance}
+            # The next try makes their autovacuum give way.
+            vacuumed_tables = {blocker.table for blocker in blockers if blocker.holds_vacuum_lock}
             obstacle = _describe(locked_names, blockers)
 
             now = time.monotonic()
@@ -163,9 +164,10 @@ def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[N
         if not is_setting_timeout and command not in SAVEPOINT_COMMANDS:
             now = time.monotonic()
             wait_until = deadline or now + LOCK_MILLISECONDS / 1000
-            if command not in {"SELECT", "UPDATE"}:  # A slow check before the first table lock blocks nobody.
+            # The first statement that may lock a table starts the clock. A slow check before it blocks nobody.
+            if command not in {"SELECT", "UPDATE"}:
                 deadline = wait_until
-            # The floor lets the last statements of a long migration wait for a lock that is about to be released.
+            # The minimum lets the last statements of a long migration wait for a lock that is about to be released.
             milliseconds = max(round((wait_until - now) * 1000), LOCK_MILLISECONDS // 10)
             is_setting_timeout = True
             try:
@@ -200,6 +202,7 @@ def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
         if "CONCURRENTLY" in without_comments(sql).upper():
             blockers = _blockers(connection, _names_in(sql), snapshots=True)
             if any(blocker.age_milliseconds > lock_milliseconds for blocker in blockers):
+                # With this cause, `run_with_retries()` takes the error for a lock timeout.
                 raise OperationalError("An old transaction is open.") from LockNotAvailable()
         return execute(sql, *arguments)
 
@@ -217,7 +220,7 @@ def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
 
 @contextmanager
 def _session_timeouts(connection: Any, lock_milliseconds: int) -> Iterator[None]:
-    """Replace the session's timeouts inside the block."""
+    """Set the timeouts for the whole session, because a concurrent index build cannot run in a transaction."""
     project_timeouts = dict(_query(connection, TIMEOUTS))
     _set(connection, dict.fromkeys(project_timeouts, "0") | {"lock_timeout": str(lock_milliseconds)}, local=False)
     try:

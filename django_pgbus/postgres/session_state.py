@@ -18,14 +18,13 @@ from typing import Any, Final
 from django_pgbus.postgres.cancelling import is_direct, is_running
 from django_pgbus.postgres.sql_text import LITERAL_OR_COMMENT, command_of, without_comments
 
-# The result of analysing a statement is cached only if its SQL is at most this long.
 MAX_CACHED_CHARACTERS: Final = 8192
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
-# Matches the start of a statement that Django's ORM has built.
-_ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
-# Matches the commands and functions whose effect outlasts the transaction.
-_COMMAND: Final = re.compile(
+_START_OF_ORM_STATEMENT: Final = re.compile(
+    r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "'
+)
+_OUTLASTS_TRANSACTION: Final = re.compile(
     r"""(?:^|;)\s*+(?:
         SET\s++(?!LOCAL\s|TRANSACTION\s|CONSTRAINTS\s)
         | (?:RESET|DISCARD|LISTEN|PREPARE|LOAD|DO|CALL)\b
@@ -45,8 +44,7 @@ _PARENTHESIS: Final = re.compile(r"[()]")
 _IS_LOCAL: Final = re.compile(r",\s*true\s*$", _FLAGS)
 # Matches a SELECT that only calls a function, such as `SELECT set_tenant(7)`. That function may change the session.
 _LONE_CALL: Final = re.compile(r'(?:^|;)\s*+SELECT\s+(?:\*\s+FROM\s+)?([\w."]++)\s*\((?![^;]*\bFROM\b)', _FLAGS)
-# Matches the names of the functions that are known not to.
-_HARMLESS: Final = re.compile(
+_HARMLESS_FUNCTION: Final = re.compile(
     r"""(?:pg_catalog\.)?(?:
         (?:pg|pgbus|txid|current|to|json|jsonb|array)_\w+ | \w+_timestamp | set_config | now | version | nextval | currval
         | setval | lastval | coalesce | cast | exists | count | random | gen_random_uuid | generate_series | unnest
@@ -67,14 +65,14 @@ class SessionState:
     changed: bool = False
     # Server-side cursors, each with the `Scope` of the job that opened it.
     cursors: list[tuple[Any, Any]] = field(default_factory=list)
-    # Whether the connection uses django-tenants. That library sends `SET search_path` before its queries, so the
-    # statement then does not count as a change to the session.
+    # django-tenants sends `SET search_path` before its queries, so that statement then does not count as a change.
     has_tenants: bool = False
-    search_path: str | None = None  # the most recent `SET search_path` statement
-    search_path_changed: bool = False
-    settings: dict[str, Any] = field(default_factory=dict)  # the `DATABASES` entry that the session was opened with
-    options: tuple[Any, ...] = ()  # the `driver_options()` that the session was opened with
-    taken_at: float = field(default_factory=time.monotonic)  # when a job opened the session or took it back into use
+    search_path: str | None = None  # the whole statement, such as "SET search_path = shop,public"
+    search_path_changed: bool = False  # The cleanup after the job then selects the public schema again.
+    # The `DATABASES` entry and `driver_options()` are kept as they were at the start, to notice later changes.
+    settings: dict[str, Any] = field(default_factory=dict)
+    options: tuple[Any, ...] = ()
+    taken_at: float = field(default_factory=time.monotonic)  # A session is pinged before reuse if this is long ago.
 
     @property
     def is_pooled(self) -> bool:
@@ -159,7 +157,7 @@ def changes_session(sql: str) -> bool:
 
 
 def _is_plain_orm_statement(sql: str) -> bool:
-    if not _ORM.match(sql) or ";" in sql:
+    if not _START_OF_ORM_STATEMENT.match(sql) or ";" in sql:
         return False
     lower_sql = sql.lower()
     return "advisory" not in lower_sql and "set_config" not in lower_sql
@@ -167,7 +165,7 @@ def _is_plain_orm_statement(sql: str) -> bool:
 
 def _changes_session(sql: str) -> bool:
     code = LITERAL_OR_COMMENT.sub(_blank_unless_name, sql)
-    if _COMMAND.search(code):
+    if _OUTLASTS_TRANSACTION.search(code):
         return True
 
     for call in _SET_CONFIG.finditer(code):
@@ -175,7 +173,7 @@ def _changes_session(sql: str) -> bool:
             return True
 
     function_names = (name.replace('"', "") for name in _LONE_CALL.findall(code))
-    return any(not _HARMLESS.fullmatch(name) for name in function_names)
+    return any(not _HARMLESS_FUNCTION.fullmatch(name) for name in function_names)
 
 
 _cached: Final = lru_cache(maxsize=512)(_changes_session)

@@ -6,7 +6,6 @@ from django_pgbus.postgres.statement import Statement
 
 LOCK_TIMEOUT = Statement(sql="SELECT current_setting('lock_timeout') AS lock_timeout")
 
-# Set `lock_timeout` for the rest of this transaction. NULL leaves it unchanged.
 SET_LOCK_TIMEOUT = Statement(
     sql="""
     SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
@@ -14,8 +13,8 @@ SET_LOCK_TIMEOUT = Statement(
 )
 
 # Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one.
-# Turn JIT off, because the planner expects one group's backlog in every group, and compiling then takes longer than the
-# query. `before` and `jit` are the previous values, for `RESTORE_TIME`.
+# Turn JIT off, because the planner expects one consumer group's backlog in every group, and compiling then takes longer
+# than the query. `before` and `jit` are the previous values, for `RESTORE_TIME`.
 LIMIT_TIME = Statement(
     sql="""
     SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
@@ -66,7 +65,6 @@ ADVANCE = Statement(
     """
 )
 
-# The planner's estimate of the number of rows in a table.
 ESTIMATE = Statement(
     sql="""
     SELECT reltuples::float8 AS number
@@ -94,7 +92,7 @@ MISSING_PRIVILEGES = Statement(
     """
 )
 
-# Whether all of these columns exist. The two arrays pair each column with its table.
+# The two arrays pair each column with its table.
 HAS_COLUMNS = Statement(
     sql="""
     SELECT count(attname) = count(*) AS has_all

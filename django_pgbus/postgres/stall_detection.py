@@ -29,12 +29,9 @@ from django_pgbus.postgres.statement import Statement
 
 STALL_SECONDS: Final = 5.0
 MAX_FAILED_CHECKS: Final = 3
-# The most that one poll of the socket adds to the measured waiting time. psycopg polls every 0.1 s, so a longer gap
-# means that this process was not running.
+# psycopg polls the socket every 0.1 s, so a longer gap means that this process was not running.
 MAX_POLL_SECONDS: Final = 0.2
-# Extra wait before a stalled connection is closed, as a fraction of `stall_seconds`. The response may have been
-# sent while the second connection was checking on the statement.
-FINAL_WAIT_FRACTION: Final = 0.2
+FINAL_WAIT_SHARE_OF_STALL: Final = 0.2
 CONNECT_TIMEOUT_SECONDS: Final = 3
 
 # Find the stalled session. A pid can be reused, or belong to another server, so the session's application name and age
@@ -77,7 +74,7 @@ class StallDetector:
         stall_seconds: float = STALL_SECONDS,
     ) -> None:
         """`open_probe(**options)` opens the second connection. Without it, `stall_seconds` is a plain timeout."""
-        self.silent_for = 0.0  # seconds that the current statement has waited for a response; other threads read it
+        self.silent_for = 0.0  # Other threads read it, to report a loop that is blocked.
         self._pgconn = session.pgconn
         self._open_probe = open_probe
         self._stall_seconds = stall_seconds
@@ -87,7 +84,9 @@ class StallDetector:
         session.wait = self._watched_wait  # type: ignore[method-assign]
 
     def _watched_wait(self, gen: Any, *args: Any, **kwargs: Any) -> Any:
-        if is_late_ping(self._pgconn):  # Only here is it certain that the session's owner sends nothing meanwhile.
+        # Another thread pings idle transactions to keep them alive. Drop a ping whose transaction has just ended. Only
+        # here, under psycopg's lock, is it certain that the session's owner sends nothing meanwhile.
+        if is_late_ping(self._pgconn):
             return None
         try:
             return self._wait(self._watched(gen), *args, **kwargs)
@@ -125,8 +124,8 @@ class StallDetector:
             yield from self._polls_for(self._stall_seconds)
             activity = self._ask_server(terminate=False)
             if activity is _SessionActivity.NOT_WORKING:
-                # The response may be on its way, so wait a little and ask once more.
-                yield from self._polls_for(self._stall_seconds * FINAL_WAIT_FRACTION)
+                # The response may have been sent during the check, so wait a little and ask once more.
+                yield from self._polls_for(self._stall_seconds * FINAL_WAIT_SHARE_OF_STALL)
                 if self._ask_server(terminate=True) is not _SessionActivity.WORKING:
                     break
             failed_checks = failed_checks + 1 if activity is _SessionActivity.UNKNOWN else 0

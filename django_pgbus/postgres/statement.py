@@ -1,4 +1,8 @@
-"""The `Statement` class, which holds and runs one SQL statement."""
+"""
+The `Statement` class, which holds and runs one SQL statement.
+
+A *dedicated* connection belongs to one of a worker's background threads. Tasks never use it (see `own_connection.py`).
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from django_pgbus.conf import database
 
 T = TypeVar("T")
 
-UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATEs: undefined table, column, function
+UNDEFINED_OBJECT_SQLSTATES: Final = frozenset({"42P01", "42703", "42883"})  # table, column, function
 # The longest SQL whose parsed form psycopg caches. It parses a longer statement again every time it is sent.
 MAX_CACHED_CHARACTERS: Final = 4096
 
@@ -87,7 +91,7 @@ def execute(cursor: Any, sql: str, params: dict[str, Any] | None = None) -> None
     heartbeat. The connection's execute wrappers still apply, in Django's order.
     """
     connection = cursor.db
-    if not hasattr(connection, "pgbus_answers"):  # `own_connection()` sets it.
+    if not hasattr(connection, "pgbus_stall_detector"):  # Only a dedicated connection has one.
         cursor.execute(sql, params)
         return
     send: Callable[..., Any] = partial(_send_to_driver, cursor)
@@ -112,7 +116,7 @@ def statements_are_prepared() -> bool:
 
 def _suggest_migrate(error: ProgrammingError, alias: str) -> None:
     """Add a hint to the message if one of our tables, columns or functions does not exist."""
-    if getattr(error.__cause__, "sqlstate", None) in UNDEFINED_OBJECT:
+    if getattr(error.__cause__, "sqlstate", None) in UNDEFINED_OBJECT_SQLSTATES:
         option = "" if alias == DEFAULT_DB_ALIAS else f" --database {alias}"
         error.args = (f"{error}\nAre the migrations of pgbus applied? Run `python manage.py migrate{option}`.",)
 
@@ -143,7 +147,7 @@ def _row_type(columns: tuple[bytes, ...]) -> Any:
 # For each new cursor, psycopg works out again how to convert the parameters and columns. Cursors are never reused on the
 # application's connections, because checks and debugging tools hook into `cursor()` there.
 
-# The most cursors cached per session. A limit is needed because each stream has its own table, and so its own SQL.
+# A session needs a limit, because each stream has its own table, and so its own SQL.
 MAX_CURSORS: Final = 200
 # A cursor keeps its last result in memory, so cursors with larger results are not cached. Creating a cursor costs little
 # compared with reading many rows.
@@ -178,7 +182,7 @@ class CursorCache:
         self._cursors: dict[str, Any] = {}
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
-        """Execute the statement and return `read(cursor)`. If the statement fails, its cursor is not cached."""
+        """Run the statement on its cached cursor. That is taken out meanwhile, so that a failure drops it."""
         cursor = self._cursors.pop(text, None) or self._new_cursor(text)
         execute(cursor, text, params)
         answer = read(cursor)

@@ -42,7 +42,7 @@ def selection(connection: Any) -> tuple[Any, bool]:
 
 @contextmanager
 def selected(connection: Any, new_selection: tuple[Any, bool]) -> Iterator[None]:
-    """Apply a `selection()` inside the block."""
+    """Switch to a tenant that `selection()` has recorded earlier, and back afterwards."""
     previous_selection = selection(connection)
     connection.set_tenant(*new_selection)
     try:

@@ -20,8 +20,7 @@ T = TypeVar("T")
 # A function that updates the given items in one transaction. Its second argument is the `lock_timeout` to set.
 Transition = Callable[[Sequence[Item], str | None], T]
 
-BATCH_LOCK_TIMEOUT = "100ms"  # the `lock_timeout` when all items are updated in one transaction
-# The `lock_timeout` for retrying each item separately, after the update of all items timed out.
+BATCH_LOCK_TIMEOUT = "100ms"
 ITEM_LOCK_TIMEOUT = "1ms"
 
 
@@ -63,7 +62,7 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
 
 # --- A temporary `statement_timeout` for the queries of the admin and of monitoring tools -------------------
 
-CANCELED: Final = "57014"  # the SQLSTATE of a statement that was cancelled or timed out
+CANCELED: Final = "57014"  # A timeout has this SQLSTATE too.
 
 
 @contextmanager

@@ -13,7 +13,7 @@ POOLING_BACKEND: Final = "dj_db_conn_pool."
 
 
 def unpooled(backend: type[Any], settings: dict[str, Any], alias: str) -> Any:
-    """Return an unopened connection for an entry of DATABASES. `backend` is the class of its usual connections."""
+    """Return an unopened connection for an entry of DATABASES."""
     options = {**settings["OPTIONS"]}
     pool = options.pop("pool", None)
     settings = {**settings, "OPTIONS": options}

@@ -34,7 +34,7 @@ from django.utils.module_loading import import_string
 
 from django_pgbus import signals
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.statement import UNDEFINED_OBJECT
+from django_pgbus.postgres.statement import UNDEFINED_OBJECT_SQLSTATES
 from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import wait_for_migrations
@@ -157,7 +157,7 @@ def _requeue(worker: uuid.UUID) -> None:
         # This process does not know which jobs the child held, so the repair finds them by the worker's id.
         Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).carry_out(repairs)
     except Error as error:  # No job is lost: the leases will expire.
-        if sqlstate(error) not in UNDEFINED_OBJECT:  # Before `migrate`, there are no jobs to requeue.
+        if sqlstate(error) not in UNDEFINED_OBJECT_SQLSTATES:  # Before `migrate`, there are no jobs to requeue.
             signals.loop_failed.send_robust(sender=None, part="reloader", exception=error)
     finally:
         repairs.disconnect()

@@ -301,7 +301,7 @@ def test_workers_that_need_more_connections_than_allowed_are_reported(healthy):
 
 
 def test_nearly_exhausted_connections_are_reported(healthy, monkeypatch):
-    monkeypatch.setattr(connection_limits, "NEARLY_FULL", 0.0)
+    monkeypatch.setattr(connection_limits, "NEARLY_FULL_FRACTION", 0.0)
     assert "are in use" in complaint("connections", "max_connections").text
 
 

@@ -197,7 +197,7 @@ def handwritten():
 def test_the_doctor_knows_every_object_from_raw_sql_migrations():
     text = "\n".join(handwritten())
     assert set(re.findall(r"ADD CONSTRAINT (\w+)", text)) == {
-        name for names in schema.CHECKS.values() for name in names
+        name for names in schema.RAW_SQL_CHECKS.values() for name in names
     }
     assert set(re.findall(r"CREATE OR REPLACE FUNCTION (?:%(?:1\$)?I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
     assert set(re.findall(r"CREATE SEQUENCE (?:IF NOT EXISTS )?(\w+)", text)) == {sequences.IDS, sequences.POSITIONS}

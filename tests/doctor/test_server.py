@@ -93,7 +93,7 @@ def test_a_clock_that_is_off_is_a_warning(healthy, monkeypatch):
 
 
 def test_an_untested_newer_server_version_is_a_warning(healthy, monkeypatch):
-    monkeypatch.setattr(server, "NEWEST_POSTGRES", 9)
+    monkeypatch.setattr(server, "NEWEST_TESTED_POSTGRES", 9)
     assert "newer" in complaint("database", "default").text
 
 

@@ -31,7 +31,7 @@ def test_disabled_autovacuum_on_a_table_fails(healthy, options):
 
 
 def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(vacuum, "DEAD_ROWS_THRESHOLD", 100)
+    monkeypatch.setattr(vacuum, "MAX_HARMLESS_DEAD_ROWS", 100)
     execute("TRUNCATE pgbus_levels")
     flush_statistics()
     execute("VACUUM pgbus_levels")

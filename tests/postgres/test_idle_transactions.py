@@ -121,7 +121,7 @@ def test_code_that_hangs_in_a_transaction_is_reported_and_then_gets_no_more_ping
             assert (len(pings), loop.trouble() is not None) == (1, True)
             watch.check(now + idle_transactions.MAX_PAUSE_SECONDS + 1)
             assert len(pings) == 1
-            watch.paused_at = now + 100  # as note_progress() does
+            watch.last_progress_at = now + 100  # as note_progress() does
             watch.check(now + idle_transactions.MAX_PAUSE_SECONDS + 1)
             assert len(pings) == 2
         watch.check(now + 1000)

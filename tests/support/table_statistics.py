@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from django_pgbus.reporting.health.database import DEAD_ROWS_THRESHOLD, HOT_TABLES
+from django_pgbus.reporting.health.database import HOT_TABLES, MAX_HARMLESS_DEAD_ROWS
 from tests.support.sessions import execute
 
 TABLES_WITH_DEAD_ROWS = """
@@ -22,5 +22,5 @@ def flush_statistics() -> None:
 def forget_dead_rows() -> None:
     """Reset the counts that would raise a health alarm. Rolled-back rows count as dead until autovacuum comes."""
     flush_statistics()
-    for (name,) in execute(TABLES_WITH_DEAD_ROWS, [list(HOT_TABLES), DEAD_ROWS_THRESHOLD]):
+    for (name,) in execute(TABLES_WITH_DEAD_ROWS, [list(HOT_TABLES), MAX_HARMLESS_DEAD_ROWS]):
         execute("SELECT pg_stat_reset_single_table_counters(%s::regclass)", [name])

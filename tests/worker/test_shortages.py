@@ -20,7 +20,7 @@ from django_pgbus.execution.shortages import Shortage
 from django_pgbus.jobs import end, operations
 from django_pgbus.models import DeadLetter, Delayed, Message
 from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.health.workers import SHORTAGES
+from django_pgbus.reporting.health.workers import THROTTLING_EXPLANATIONS
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle
@@ -103,7 +103,9 @@ class TestConnectionLimit:
         with limited_worker():
             id = int(function.enqueue().id)
             until(lambda: shortage() is Shortage.ROLE_LIMIT)
-            assert any(str(SHORTAGES[Shortage.ROLE_LIMIT]) in reason for reason in health_report().reasons)
+            assert any(
+                str(THROTTLING_EXPLANATIONS[Shortage.ROLE_LIMIT]) in reason for reason in health_report().reasons
+            )
             limit(-1)
             assert_first_attempt_succeeds(id)
         assert len(calls) == 1

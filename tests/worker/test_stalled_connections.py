@@ -105,7 +105,7 @@ def test_a_statement_is_given_up_when_the_server_cannot_be_asked_about_it(proxy,
 def test_time_in_which_the_process_was_paused_does_not_count(proxy, own, monkeypatch):
     pauses = itertools.count(step=3600)
     monkeypatch.setattr(stall_detection, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + next(pauses)))
-    own.pgbus_answers._stall_seconds = 60.0
+    own.pgbus_stall_detector._stall_seconds = 60.0
     execute("SELECT pg_sleep(0.5)")
     assert len(proxy.links) == 1
 

@@ -100,7 +100,7 @@ def _parked_card(url: str, parked_by_cause: Mapping[str, Parked] | None) -> Card
 
 
 def _dead_letters_card(url: str, totals: QueueTotals | None, dead_tasks: Sequence[health.DeadTask] | None) -> Card:
-    recent = dead_tasks[0].all_recent if dead_tasks else None  # Each task repeats the number for all tasks.
+    recent = dead_tasks[0].recent_of_all_tasks if dead_tasks else None
     note = gettext("%(number)s in the last hour") % {"number": formatting.count(recent)} if recent else ""
     dead = totals.dead if totals else None
     card = _count_card(url, lambda n: ngettext("dead letter", "dead letters", n), dead, note)

@@ -15,9 +15,9 @@ from django_pgbus.reporting.health import sql
 from django_pgbus.reporting.health.problem import Problem
 from django_pgbus.reporting.health.wording import age
 
-MAX_TRANSACTION_AGE_SECONDS: Final = 300.0  # Warn about transactions and snapshots older than this.
+MAX_TRANSACTION_AGE_SECONDS: Final = 300.0
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
-DEAD_ROWS_THRESHOLD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
+MAX_HARMLESS_DEAD_ROWS: Final = 10_000
 # Dead rows are a problem only this long after the last vacuum, because every large drain leaves many for a moment.
 MAX_UNVACUUMED_SECONDS: Final = 600.0
 DEAD_ROWS_PER_RUN: Final = 2
@@ -29,7 +29,7 @@ class OpenTransaction:
 
     prepared: bool
     name: str  # the backend's process id, or the gid of a prepared transaction
-    about: str  # lists its application, role and state
+    about: str  # such as "gunicorn, shop, idle in transaction"
     seconds: float
     holds_snapshot: bool  # While this is true, vacuum cannot remove newer dead rows from any table.
 
@@ -51,7 +51,7 @@ def long_transactions(seconds: float = MAX_TRANSACTION_AGE_SECONDS) -> list[Open
 
 
 def is_long(transaction: OpenTransaction) -> bool:
-    """Return whether a transaction has been open for long enough to need attention."""
+    """Return whether the transaction counts as a problem. The overview lists transactions by the same test."""
     return transaction.seconds > MAX_TRANSACTION_AGE_SECONDS
 
 
@@ -76,19 +76,20 @@ def transaction_problems(transactions: Sequence[OpenTransaction]) -> Iterator[Pr
 
 
 def tables() -> list[TableStats]:
-    """Return statistics for the busiest job tables, using one query."""
+    """Return the statistics of the tables that workers write most often, and in which dead rows therefore pile up."""
     return database_stats.tables(HOT_TABLES)
 
 
 def has_many_dead_rows(table: TableStats) -> bool:
     """Return True if the table has enough dead (not yet vacuumed) rows to slow down the claiming of jobs."""
-    return table.dead > max(DEAD_ROWS_THRESHOLD, table.live)
+    return table.dead > max(MAX_HARMLESS_DEAD_ROWS, table.live)
 
 
-def vacuum_problems(hot_tables: Sequence[TableStats], runs_per_second: Mapping[str, float]) -> Iterator[Problem]:
-    """Yield a problem for each table whose dead rows autovacuum should have removed. The rates are those of the queues."""
+def vacuum_problems(hot_tables: Sequence[TableStats], rates_by_queue: Mapping[str, float]) -> Iterator[Problem]:
+    """Yield a problem for each table whose dead rows autovacuum should have removed."""
     # Autovacuum takes a minute to notice a burst, so allow the dead rows that the current rate of runs leaves.
-    expected_dead_rows = DEAD_ROWS_PER_RUN * sum(runs_per_second.values()) * MAX_UNVACUUMED_SECONDS
+    runs_per_second = sum(rates_by_queue.values())
+    expected_dead_rows = DEAD_ROWS_PER_RUN * runs_per_second * MAX_UNVACUUMED_SECONDS
     for table in hot_tables:
         was_vacuumed_recently = table.vacuumed is not None and table.vacuumed <= MAX_UNVACUUMED_SECONDS
         if has_many_dead_rows(table) and not was_vacuumed_recently and table.dead > expected_dead_rows:

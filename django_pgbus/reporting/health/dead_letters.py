@@ -20,16 +20,16 @@ from django_pgbus.reporting.masking import exception_class
 from django_pgbus.reporting.overview_sql import DEAD_TASKS
 from django_pgbus.streams.stats import DeadLetters
 
-ERROR_SAMPLE_ROWS: Final = 100  # A task's commonest error is that of this many of its newest dead letters.
+ERROR_SAMPLE_ROWS: Final = 100  # Only a task's newest dead letters are read to find its commonest error.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadTask(DeadLetters):
-    """The dead letters of one task. Each `DeadTask` of a report repeats the same totals over all tasks."""
+    """The dead letters of one task. Only a few tasks are listed, so each also carries the counts of all tasks."""
 
-    recent: Count  # of this task
-    total: Count  # of all tasks
-    all_recent: Count  # of all tasks
+    recent: Count
+    count_of_all_tasks: Count
+    recent_of_all_tasks: Count
 
 
 def dead_tasks(within: timedelta | None = None) -> list[DeadTask]:
@@ -53,8 +53,8 @@ def _dead_task(row: Any, cap: int) -> DeadTask:
         name=row.task,
         count=Count.capped(row.number, cap, more=has_unread),
         recent=Count.capped(row.recent, cap, more=row.recent > 0 and has_unread_recent),
-        total=Count.capped(row.total, cap),
-        all_recent=Count.capped(row.all_recent, cap),
+        count_of_all_tasks=Count.capped(row.total, cap),
+        recent_of_all_tasks=Count.capped(row.all_recent, cap),
         exception=row.exception or "",
         is_mixed=row.is_mixed,
     )
@@ -86,22 +86,19 @@ def _task_problem(task: DeadTask, subject: str) -> Problem:
         action=gettext("Fix the cause, then retry or cancel."),
         page="deadletter",
         query=query,
-        retry=f"retry/{query}&all=dead",  # retries all dead letters of the task
+        retry=f"retry/{query}&all=dead",
     )
 
 
 def _problem_of_other_tasks(listed_tasks: Sequence[DeadTask]) -> Iterator[Problem]:
-    # Every task repeats the totals over all tasks.
-    total = listed_tasks[0].total
-    all_recent = listed_tasks[0].all_recent
-
-    unlisted = total.number - sum(task.count.number for task in listed_tasks)
-    unlisted_recent = all_recent.number - sum(task.recent.number for task in listed_tasks)
+    any_task = listed_tasks[0]
+    unlisted = any_task.count_of_all_tasks.number - sum(task.count.number for task in listed_tasks)
+    unlisted_recent = any_task.recent_of_all_tasks.number - sum(task.recent.number for task in listed_tasks)
     if unlisted > 0:
         yield Problem(
             code="recent_dead_letters" if unlisted_recent > 0 else "dead_letters",
             subject=gettext("Other tasks"),
-            cause=describe_dead_letters(Count(unlisted, more=total.more)),
+            cause=describe_dead_letters(Count(unlisted, more=any_task.count_of_all_tasks.more)),
             action=gettext("Fix the cause, then retry or cancel."),
             page="deadletter",
         )

@@ -25,7 +25,7 @@ def problems(inbox: InboxStats) -> Iterator[Problem]:
         yield _inbox_problem(inbox, code="failing_inbox", cause=cause, action=action)
 
     if inbox.lost or inbox.dropped:
-        # The warning about lost data includes its own advice.
+        # If the broker has lost data, and not just deleted old messages, the cause already includes the advice.
         action = "" if inbox.lost else gettext("If something is missing, rewind the sending relays.")
         yield _inbox_problem(inbox, code="dropped_messages", cause=dropped_text(inbox), action=action)
 

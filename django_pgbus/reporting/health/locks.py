@@ -23,7 +23,7 @@ from django_pgbus.reporting.holders_sql import STUCK_KEYS
 from django_pgbus.reporting.key_masking import names_of
 from django_pgbus.tasks.secret_keys import ListedKey
 
-STUCK_AFTER: Final = timedelta(minutes=15)  # A lock is stuck if jobs wait this long, and none gets it.
+STUCK_AFTER: Final = timedelta(minutes=15)
 MAX_STUCK_KEYS: Final = 4
 MAX_SCANNED_LOCKS: Final = 20_000
 
@@ -32,7 +32,7 @@ MAX_SCANNED_LOCKS: Final = 20_000
 class StuckKey(ListedKey):
     """A concurrency or uniqueness key that none of its parked jobs has got for `seconds`."""
 
-    unique: bool  # whether it is a uniqueness key
+    is_uniqueness_key: bool
     seconds: float
     needs_force: bool  # A running sync job holds the key, and a plain cancellation would not interrupt it.
 
@@ -42,7 +42,7 @@ def stuck_keys() -> list[StuckKey]:
     # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key.
     rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_STUCK_KEYS)
 
-    # A key's name may contain a secret, which only the arguments of its jobs reveal. A row may have no `holder`.
+    # A key's name may contain a secret, which only the arguments of its jobs reveal. A uniqueness key has no `holder`.
     job_ids = [job_id for row in rows for job_id in (row.holder, row.waiter) if job_id]
     masked_names = names_of(job_ids)
     held_by_sync_jobs = forcing.keys_that_need_force([row.key for row in rows])
@@ -50,7 +50,7 @@ def stuck_keys() -> list[StuckKey]:
         StuckKey(
             key=row.key,
             name=masked_names.get(row.key, row.name),
-            unique=row.waits_for == "key",
+            is_uniqueness_key=row.waits_for == "key",
             seconds=row.seconds,
             needs_force=(row.waits_for, row.key) in held_by_sync_jobs,
         )
@@ -72,7 +72,7 @@ def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
             code="stuck_lock",
             cause=cause,
             action=action,
-            page="uniquenesskey" if key.unique else "semaphore",
+            page="uniquenesskey" if key.is_uniqueness_key else "semaphore",
             query=search_query(key.reference),
         )
 
@@ -133,7 +133,7 @@ def _describe_breaker(breaker: OpenBreaker) -> str:
         task = breaker.task[:MAX_NAME_CHARACTERS]
         description += " " + gettext("It was opened by %(error)s in %(task)s.") % {"error": error, "task": task}
 
-    if breaker.excused_for:
+    if breaker.excused_for:  # None if the breaker's longest wait, on which it depends, is unknown.
         warning = gettext(
             "Failures during the outage use no attempts, but a job that keeps failing for more than %(age)s "
             "can become a dead letter."

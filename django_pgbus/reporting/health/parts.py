@@ -34,7 +34,7 @@ from django_pgbus.worker.stats import WorkerStats
 class Part:
     """One statistic. The admin reads it only for a user who may view one of the models named in `pages`."""
 
-    label: Text  # names the statistic if it cannot be read
+    label: Text  # as in "The queues could not be read"
     ask: Callable[[], Any]
     pages: tuple[str, ...]
 
@@ -87,7 +87,7 @@ class Readings:
     relays: Sequence[RelayStats] | None = None
     inboxes: Sequence[InboxStats] | None = None
     troubled_schedules: Sequence[schedules.TroubledSchedules] | None = None
-    unknown_tasks: Sequence[str] | None = None  # the paths that cannot be imported
+    unknown_tasks: Sequence[str] | None = None  # import paths, such as "shop.tasks.removed"
     rates: Mapping[str, float] | None = None  # runs per second, by queue
     tables: Sequence[TableStats] | None = None
     transactions: Sequence[database.OpenTransaction] | None = None

@@ -9,10 +9,9 @@ from urllib.parse import urlencode
 
 from django_pgbus.reporting.health.wording import list_names
 
-# The codes of the problems that make the status STALLED.
-STALLING: Final = frozenset({"jobs_without_workers", "overdue_jobs", "idle_workers"})
-# The codes of the problems that are listed first, and that the overview shows in red.
-SERIOUS: Final = STALLING | {
+STALLING_CODES: Final = frozenset({"jobs_without_workers", "overdue_jobs", "idle_workers"})
+# These problems are listed first, and the overview shows them in red.
+SERIOUS: Final = STALLING_CODES | {
     "no_workers",
     "unserved_queue",
     "unresponsive_workers",
@@ -31,17 +30,17 @@ SERIOUS: Final = STALLING | {
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """Something that needs attention. Its texts are in the active language."""
+    """Something that needs attention. It reads "Subject: Cause. Action.", in the active language."""
 
-    code: str  # its kind, such as "unserved_queue"
-    subject: str  # what it concerns, such as "Queue mail"
-    cause: str  # what is wrong
-    action: str  # what to do
+    code: str  # such as "unserved_queue"
+    subject: str  # such as "Queue mail"
+    cause: str
+    action: str
     page: str  # the name of the model whose admin page deals with it, or "database" for that section of the overview
     query: str = ""  # appended to that page's URL, such as "?state=late" or "#stopped"
     _: KW_ONLY
     retry: str = ""  # appended to the page's URL instead, to reach the confirmation of a retry
-    where: str = ""  # the plain name of the first object that it concerns, such as "mail"
+    where: str = ""  # such as "mail"; the doctor matches it with its own findings, so as not to report it twice
 
     @classmethod
     def about(
@@ -52,7 +51,7 @@ class Problem:
 
     @property
     def text(self) -> str:
-        """Return the problem as one line."""
+        """Return the line that a health report lists as one of its reasons."""
         return f"{self.subject}: {self.cause} {self.action}".rstrip()
 
 

@@ -21,9 +21,8 @@ from django_pgbus.reporting.health.problem import Problem
 from django_pgbus.reporting.health.wording import age, list_names
 from django_pgbus.worker.stats import WorkerStats, serving
 
-MAX_IDLE_WAIT_SECONDS: Final = 60.0  # A queue is stalled if a job waits this long while its workers are idle.
-MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits this long while its workers are busy.
-# A queue is stalled if a delayed job is still not queued this long after its due time.
+MAX_WAIT_SECONDS_IF_WORKERS_IDLE: Final = 60.0
+MAX_WAIT_SECONDS_IF_WORKERS_BUSY: Final = 300.0
 MAX_OVERDUE_SECONDS: Final = 60.0
 
 
@@ -72,7 +71,7 @@ def _no_workers_problem(waiting_queues: Sequence[QueueStats], page: str) -> Prob
     if waiting_queues:
         code = "jobs_without_workers"
         names = list_names([queue.name for queue in waiting_queues])
-        # A queue without ready jobs waits with its overdue ones.
+        # A queue may have no ready job, but only delayed ones that no worker has moved into it.
         longest_wait = max(queue.oldest_ready or _overdue_seconds(queue) for queue in waiting_queues)
         cause = gettext(
             "No running worker serves any queue, and jobs are waiting in %(names)s (the oldest for %(age)s)."
@@ -110,10 +109,10 @@ def _delay_problems(queue: QueueStats, queue_workers: Sequence[WorkerStats]) -> 
 
     # The workers may be busy with the jobs of their other queues.
     is_idle = not queue.running and not any(worker.running for worker in queue_workers)
-    if is_idle and queue.oldest_ready >= MAX_IDLE_WAIT_SECONDS:
+    if is_idle and queue.oldest_ready >= MAX_WAIT_SECONDS_IF_WORKERS_IDLE:
         cause = gettext("%(backlog)s, but its workers are idle.") % {"backlog": _describe_backlog(queue)}
         yield _queue_problem(queue, code="idle_workers", cause=cause, action=gettext("See their logs."))
-    elif queue.oldest_ready > MAX_BUSY_WAIT_SECONDS:
+    elif queue.oldest_ready > MAX_WAIT_SECONDS_IF_WORKERS_BUSY:
         cause = gettext("%(backlog)s. The queue is behind.") % {"backlog": _describe_backlog(queue)}
         action = gettext("Look for slow jobs, or add workers.")
         yield _queue_problem(queue, code="queue_behind", cause=cause, action=action)

@@ -37,7 +37,7 @@ from django_pgbus.reporting.health import (
     workers,
 )
 from django_pgbus.reporting.health.parts import PARTS, Part, Readings
-from django_pgbus.reporting.health.problem import SERIOUS, STALLING, Problem
+from django_pgbus.reporting.health.problem import SERIOUS, STALLING_CODES, Problem
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.worker.stats import WorkerStats
 
@@ -45,7 +45,7 @@ MAX_REASONS: Final = 50
 
 
 class Status(StrEnum):
-    """The overall health status."""
+    """The one-word summary of a health report."""
 
     OK = "OK"
     DEGRADED = "DEGRADED"
@@ -60,18 +60,18 @@ class HealthReport:
     queues: Sequence[QueueStats] | None
     workers: Sequence[WorkerStats] | None
     parked: Count | None
-    oldest_transaction: float | None  # its age in seconds, or 0 if none is open
+    oldest_transaction: float | None  # in seconds; 0 if none is open
     relays: Sequence[RelayStats] | None
     inboxes: Sequence[InboxStats] | None
     rates: Mapping[str, float] | None = None  # runs per second, by queue
-    notes: Sequence[str] = ()  # what else the statistics show, which does not affect the status
+    notes: Sequence[str] = ()  # These do not affect the status.
 
     @property
     def status(self) -> Status:
-        """Return the overall status."""
+        """Return the status, which the worst problem decides."""
         if not self.problems:
             return Status.OK
-        return Status.STALLED if self.problems[0].code in STALLING else Status.DEGRADED
+        return Status.STALLED if self.problems[0].code in STALLING_CODES else Status.DEGRADED
 
     @property
     def reasons(self) -> tuple[str, ...]:
@@ -125,7 +125,6 @@ def health_report(dead_within: timedelta | None = None) -> HealthReport:
 
 
 def _read(parts: Mapping[str, Part]) -> tuple[Readings, list[FailedPart]]:
-    """Run the queries of each part. Return their results, and the parts that have failed."""
     results: dict[str, Any] = {}
     failed_parts = []
     with shared_reads():
@@ -176,7 +175,7 @@ def find_problems(readings: Readings, *, name_workers: bool = True) -> list[Prob
     """
     problems = _problems_by_subject(readings, name_workers=name_workers)
     # Stalling problems come first, then serious ones. The sort is stable, so each kind keeps the order of the subjects.
-    return sorted(problems, key=lambda problem: (problem.code not in STALLING, problem.code not in SERIOUS))
+    return sorted(problems, key=lambda problem: (problem.code not in STALLING_CODES, problem.code not in SERIOUS))
 
 
 def _problems_by_subject(readings: Readings, *, name_workers: bool) -> Iterator[Problem]:

@@ -37,7 +37,7 @@ def relay_problems(unserved_relays: Sequence[str]) -> Iterator[Problem]:
 
 
 def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator[Problem]:
-    """Yield the problems of consumer groups. `unserved_relays` are those that `relay_problems()` has reported."""
+    """Yield the problems of consumer groups."""
     yield from _inactive_group_problems(alarms)
     for failure in alarms.key_failures:
         yield _key_failure_problem(failure)
@@ -53,8 +53,8 @@ def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator
     yield from _dead_letter_problems(alarms.dead)
 
     for stall in alarms.stalled:
-        is_reported = stall.cause is StallCause.NO_WORKER and stall.name in unserved_relays
-        if not is_reported:
+        is_reported_as_relay = stall.cause is StallCause.NO_WORKER and stall.name in unserved_relays
+        if not is_reported_as_relay:
             yield _stall_problem(stall)
 
 

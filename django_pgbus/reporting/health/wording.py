@@ -10,7 +10,7 @@ from django.utils.translation import gettext, override
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting
 
-MAX_LISTED_NAMES: Final = 3  # The most names that one message lists. The rest are only counted.
+MAX_LISTED_NAMES: Final = 3
 MAX_NAME_CHARACTERS: Final = 200
 
 

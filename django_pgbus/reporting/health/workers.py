@@ -14,8 +14,7 @@ from django_pgbus.reporting.health.problem import Problem
 from django_pgbus.reporting.health.wording import age, list_names
 from django_pgbus.worker.stats import Health, WorkerStats
 
-# The explanation of each shortage that makes a worker claim fewer jobs.
-SHORTAGES: Final = {
+THROTTLING_EXPLANATIONS: Final = {
     Shortage.SERVER_LIMIT: _("The database server has reached its connection limit (max_connections)."),
     Shortage.ROLE_LIMIT: _("The database role has reached its connection limit (CONNECTION LIMIT)."),
     Shortage.DATABASE_LIMIT: _("The database has reached its connection limit (CONNECTION LIMIT)."),
@@ -91,8 +90,8 @@ def _notification_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
 
 
 def _shortage_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
-    """Yield a problem for each shortage that running workers have reported."""
-    for shortage, explanation in SHORTAGES.items():
+    """Yield a problem for each shortage that running workers have reported. The last two kinds do not throttle them."""
+    for shortage, explanation in THROTTLING_EXPLANATIONS.items():
         if names := _names_of_workers_with(shortage, workers):
             action = gettext("Until you fix that, these workers claim fewer jobs.")
             yield Problem.about(names, code="throttled_workers", cause=str(explanation), action=action, page="worker")
@@ -122,8 +121,7 @@ def _lacks_dispatcher(workers: Sequence[WorkerStats]) -> bool:
     if not leases or any(worker.dispatcher for worker in workers):
         return False
 
-    # The seconds since the last dispatcher's term ended, which are the same in each worker's row.
-    vacant_for = workers[0].vacant_for
+    vacant_for = workers[0].vacant_for  # Every worker's row has the same value.
     if vacant_for is None:  # No election is recorded.
         return True
     # A negative number is the rest of the term of a worker that is no longer listed. That delays the election too.
