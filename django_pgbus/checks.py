@@ -105,7 +105,7 @@ OLDEST_POSTGRES: Final = 15
 
 @register
 def check_settings(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
-    """Check the PGBUS setting."""
+    """Report the mistakes in PGBUS. `apps.py` calls this itself if one would stop Django before the checks run."""
     return [Error(text, hint=hint, id="pgbus.E001") for text, hint in _setting_problems()]
 
 
@@ -121,7 +121,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
 
     messages = [*_channels(), *_hidden_models(), *_time_zones()]
     if not has_postgres():  # Development or test settings may use SQLite with another task backend.
-        if _uses_backend():
+        if _uses_pgbus_backend():
             messages += _engine(database_alias())
         messages += _declarations()
         messages += _middleware()
@@ -162,7 +162,6 @@ def check_database(
 
 
 def _tasks_api() -> Iterator[CheckMessage]:
-    """Check that Django's Task API or its backport is installed, and that TASKS is set."""
     if _lacks_tasks_api():
         yield Error(
             f"Django {django.get_version()} has no Task API, and its backport is not installed.",
@@ -170,7 +169,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
             id="pgbus.E007",
         )
         return
-    # An installed feature brings its own kind of task, so the project may not use the Task API at all.
+    # A feature such as the Celery integration brings its own kind of task, so the project may not use @task at all.
     has_setting = settings.is_overridden("TASKS")  # type: ignore[misc]
     if not has_setting and features.installed() and not _declares_tasks():
         return
@@ -228,7 +227,6 @@ def _declarations() -> Iterator[CheckMessage]:
 
 
 def _task_modules() -> Iterator[CheckMessage]:
-    """Check that each app's `tasks` and `schedules` can be imported, if this command imports them."""
     if _lacks_tasks_api():
         return
     from django_pgbus.schedules.registry import MODULES
@@ -255,8 +253,7 @@ def _imported() -> Iterator[CheckMessage]:
         yield from check_imported()
 
 
-def _uses_backend() -> bool:
-    """Return whether an entry of TASKS stores its jobs in pgbus."""
+def _uses_pgbus_backend() -> bool:
     if _lacks_tasks_api():
         return False
     from django_pgbus.compat import task_backends
@@ -452,7 +449,6 @@ def _routing() -> Iterator[CheckMessage]:
 
 
 def _tenant_apps() -> Iterator[CheckMessage]:
-    """Check that django-tenants does not give each tenant its own pgbus tables."""
     from django_pgbus.postgres.tenants import has_tenants, public_schema
 
     if not has_tenants(connections[database()]):
@@ -472,7 +468,7 @@ def _tenant_apps() -> Iterator[CheckMessage]:
 
 
 def _listening() -> Iterator[CheckMessage]:
-    """Check that the connection on which workers LISTEN can receive the notifications about new jobs."""
+    """Workers learn of new jobs through LISTEN, which needs a direct connection to the database of the tables."""
     alias = database()
     listen_alias = get_settings().LISTEN_DATABASE
     if listen_alias is None:
@@ -500,7 +496,6 @@ def _listening() -> Iterator[CheckMessage]:
 
 
 def _connections(alias: str) -> Iterator[CheckMessage]:
-    """Check that the database has autocommit on, and that its pool suffices for the job threads and consumer groups."""
     entry = settings.DATABASES[alias]
     pool = entry.get("OPTIONS", {}).get("pool")
     if pool and not _lacks_tasks_api():

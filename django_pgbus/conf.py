@@ -24,10 +24,10 @@ from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 
 ANY_QUEUE = "*"
-EVENT_QUEUE = "@"  # the prefix of event queue names
+EVENT_QUEUE = "@"  # as in "@default"
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
-THREAD, PROCESS = POOLS = ("thread", "process")  # where a sync job can run
+THREAD, PROCESS = POOLS = ("thread", "process")
 KEEP_LOG_CHOICES = ("failed", "always", "never")
 PATCH_GROUPS = ("threads", "processes", "logging")
 _CHOICES_BY_KIND = {"pool": POOLS, "start_method": ("fork", "spawn"), "keep_log": KEEP_LOG_CHOICES}
@@ -259,7 +259,7 @@ class Settings:
 
     @property
     def beat_interval(self) -> float:
-        """Return the time between a worker's heartbeats in seconds."""
+        """The seconds between heartbeats. By default three fit into a lease, so that a late one does not lose it."""
         return self.VISIBILITY_TIMEOUT / 3 if self.BEAT_INTERVAL is None else self.BEAT_INTERVAL
 
 

@@ -23,9 +23,9 @@ logger: Final = logging.getLogger("django_pgbus")
 class Internal(NamedTuple):
     """A private attribute of another library."""
 
-    name: str  # as for pkgutil.resolve_name()
-    harm: str  # what happens without it
-    read: Callable[[], object] | None = None  # reads it from an instance, if only instances have it
+    name: str  # such as "logging:_lock"
+    harm_if_missing: str
+    read_from_instance: Callable[[], object] | None = None
     remedy: str = "Upgrade django-pgbus, or install a version of Python and Django that it supports."
 
 
@@ -37,10 +37,10 @@ def _future() -> asyncio.Future[None]:
     return asyncio.get_running_loop().create_future()
 
 
-def _of_instance(example: Callable[[], object], name: str, harm: str) -> Internal:
-    """Return an `Internal` that only instances have. `example` creates one."""
+def _of_instance(create_instance: Callable[[], object], name: str, harm_if_missing: str) -> Internal:
+    """Describe an attribute that the class lacks, because only its instances have it."""
     attribute = name.rpartition(".")[2]
-    return Internal(name, harm, lambda: getattr(example(), attribute))
+    return Internal(name, harm_if_missing, lambda: getattr(create_instance(), attribute))
 
 
 _LOG_LOCKS: Final = "a job that is interrupted in a log call could block every other thread"
@@ -88,10 +88,10 @@ def require(*internals: Internal) -> None:
 @cache
 def _exists(internal: Internal) -> bool:
     try:
-        if internal.read is None:
+        if internal.read_from_instance is None:
             resolve_name(internal.name)
         else:
-            internal.read()
+            internal.read_from_instance()
     except (AttributeError, ImportError):
         return False
     return True
@@ -106,4 +106,6 @@ def _exists_or_warn(internal: Internal) -> bool:
 
 def _describe(internal: Internal) -> str:
     name = internal.name.removeprefix("django_pgbus.compat:").replace(":", ".")
-    return f"Expected the private name {name}, but found none. Without it, {internal.harm}. {internal.remedy}"
+    return (
+        f"Expected the private name {name}, but found none. Without it, {internal.harm_if_missing}. {internal.remedy}"
+    )

@@ -132,22 +132,22 @@ def shielded(function: Callable[P, T]) -> Callable[P, T]:
 
 
 def shield_handle(handle: Callable[P, T]) -> Callable[P, T]:
-    """Return the replacement of `Logger.handle`."""
+    """Shield `Logger.handle`, which calls a record's handlers. `patches.py` installs this and the next two in a worker."""
     return _decorate_as("logging", shielded, handle)
 
 
 def shield_loguru(emit: Callable[P, T]) -> Callable[P, T]:
-    """Return the replacement of Loguru's `Handler.emit`."""
+    """Shield Loguru's `Handler.emit`, which writes a line under the handler's lock."""
     return _decorate_as("loguru", shielded, _decorate_as("loguru", _in_order, emit))
 
 
 def shield_structlog(log: Callable[P, T]) -> Callable[P, T]:
-    """Return the replacement of the method that runs structlog's processors and writes their result."""
+    """Shield the method that runs structlog's processors and writes their result."""
     return _decorate_as("structlog", shielded, _decorate_as("structlog", _in_order, log))
 
 
 def _in_order(function: Callable[P, T]) -> Callable[P, T]:
-    """Decorate a function, so that its calls are listed in `_in_log_library`."""
+    """Record the order in which threads enter the function, because only the oldest call may be broken off."""
 
     @wraps(function)
     def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -187,7 +187,7 @@ def _raise_deferred(thread: int) -> None:
         deferred = _deferred.pop(thread, None)
         if deferred is None:  # The sender has raised it.
             return
-        deferred.raise_in(thread, None)
+        deferred.raise_in(thread, None)  # Withdraw a `BrokenOff` that has been sent, but has not arrived yet.
     _release_log_locks(thread)
     raise deferred.exception
 
@@ -202,7 +202,7 @@ def _release_log_locks(thread: int) -> None:
     for lock in (getattr(logging, "_lock", None), *locks):
         if isinstance(lock, _RLOCK):  # Any other lock would let this thread release it for its real owner.
             with contextlib.suppress(RuntimeError):  # This thread does not hold it, or no longer does.
-                while True:
+                while True:  # The thread may have acquired it several times.
                     lock.release()
     _may_hold_log_locks.discard(thread)
 

@@ -73,7 +73,7 @@ class Repeats:
         return _is_from_basic_config(handler) and destination_of(handler) in self._written_to
 
     def add(self, handler: logging.Handler) -> None:
-        """Remember that the handler has written or mailed the record."""
+        """Call this after a handler has had the record, so that later handlers with its destination are skipped."""
         destinations = self._mailed_to if isinstance(handler, MAIL_HANDLERS) else self._written_to
         destinations.add(destination_of(handler))
 

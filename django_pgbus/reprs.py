@@ -13,15 +13,14 @@ MAX_LENGTH: Final = 100
 # line and paragraph separators.
 ESCAPED_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 JOINERS: Final = "\u200c\u200d"  # Persian text and emoji need these two format characters, which move nothing.
-_LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that tracebacks and JSON need.
+_LINE_BREAK_OR_TAB: Final = re.compile(r"(\r?\n|\t)")
 # A line break before a time or a level, with which log records start.
 _LIKE_A_RECORD: Final = re.compile(r"\n(?=[^\w\n|]{0,8}(?:\d+[-/:]\d|(?:DEBUG|INFO|WARNING|ERROR|CRITICAL)\b))")
 
-# Formats lists, dicts and other containers. Unlike repr(), reprlib truncates large or deeply nested ones, and tolerates
-# a __repr__() that raises.
-_containers: Final = reprlib.Repr()
-_containers.maxlevel = 3
-_containers.maxstring = _containers.maxother = _containers.maxlong = MAX_LENGTH
+# Unlike repr(), reprlib truncates large or deeply nested containers, and tolerates a __repr__() that raises.
+_limited_repr: Final = reprlib.Repr()
+_limited_repr.maxlevel = 3
+_limited_repr.maxstring = _limited_repr.maxother = _limited_repr.maxlong = MAX_LENGTH
 
 
 def short_repr(value: object, max_length: int = MAX_LENGTH) -> str:
@@ -32,14 +31,14 @@ def short_repr(value: object, max_length: int = MAX_LENGTH) -> str:
         unit = "characters" if isinstance(value, str) else "bytes"
         return f"{value[:max_length]!r}... ({len(value):,} {unit})"
     try:
-        text = _containers.repr(value)
+        text = _limited_repr.repr(value)
     except Exception:  # for example an integer with more digits than Python converts
         text = f"<{type(value).__name__}>"
     return shorten(text, max_length)
 
 
 def shorten(text: str, max_length: int = MAX_LENGTH) -> str:
-    """Return the text, or its first `max_length` characters followed by "..."."""
+    """Cut text that needs no quotes. The "..." comes on top of `max_length`."""
     return text if len(text) <= max_length else f"{text[:max_length]}..."
 
 
@@ -52,7 +51,7 @@ def escaped(text: str, *, keep_layout: bool = False) -> str:
     if text.isprintable():
         return text
     if keep_layout:
-        parts = _LAYOUT.split(text)  # Every second part is a line break or a tab.
+        parts = _LINE_BREAK_OR_TAB.split(text)  # The separators are kept, at the odd indexes.
         return "".join(part if index % 2 else escaped(part) for index, part in enumerate(parts))
     return "".join(map(_escaped_character, text))
 
@@ -69,6 +68,6 @@ def for_log(text: str) -> str:
 
 
 def first_few(names: Sequence[str], most: int = 3) -> str:
-    """Return the first names separated by commas, and how many more there are."""
+    """Return a listing such as "a, b, c and 4 more"."""
     listing = ", ".join(names[:most])
     return f"{listing} and {len(names) - most} more" if len(names) > most else listing

@@ -51,7 +51,7 @@ receiver_error_masks: Final[list[Callable[[BaseException, dict[str, Any]], BaseE
 
 
 class _ThreadOptions(threading.local):
-    # A worker thread whose own database settings do not suit a project's code replaces this.
+    # A worker thread that limits its waits for locks replaces this, to lift the limit for a project's receivers.
     around_receivers: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
 
 
@@ -145,31 +145,33 @@ def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
 @shielded  # Log lines are written by receivers, and an interrupt must not be taken for a receiver's error.
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
     responses = []
-    handled = sys.exception()
+    senders_error = sys.exception()
     for receiver in receivers:
         try:
             responses.append((receiver, receiver(**named)))
         except (Exception, SystemExit) as error:
-            responses.append((receiver, _failed(receiver, named, error, handled)))
+            responses.append((receiver, _failed(receiver, named, error, senders_error)))
     return responses
 
 
 async def _await_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
     async def call(receiver: Any) -> tuple[Any, Any]:
-        handled = sys.exception()
+        senders_error = sys.exception()
         try:
             return receiver, await receiver(**named)
         except (Exception, SystemExit) as error:
             # Use a thread, because log handlers may block or query the database.
-            return receiver, await sync_to_async(_failed)(receiver, named, error, handled)
+            return receiver, await sync_to_async(_failed)(receiver, named, error, senders_error)
 
     return list(await asyncio.gather(*map(call, receivers)))
 
 
-def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled: BaseException | None) -> BaseException:
-    """Report a receiver's error and return it. `handled` is the exception that the sender was handling."""
+def _failed(
+    receiver: Any, named: dict[str, Any], error: BaseException, senders_error: BaseException | None
+) -> BaseException:
+    """Report a receiver's error and return it."""
     name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
-    _cut_context(error, handled)
+    _cut_context(error, senders_error)
     masked_error = error
     try:
         masked_error = _masked(error, named)
@@ -185,14 +187,13 @@ def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled:
     return error
 
 
-def _cut_context(error: BaseException, handled: BaseException | None) -> None:
-    """End the chain of `error`'s contexts before `handled`, which may be a job's exception, with its secrets."""
+def _cut_context(error: BaseException, senders_error: BaseException | None) -> None:
+    """End the chain of `error`'s contexts before the one that the sender was handling, which may hold a job's secrets."""
     link = error
-    while link.__context__ is not None and link.__context__ is not handled:
+    while link.__context__ is not None and link.__context__ is not senders_error:
         link = link.__context__
-    BaseException.__setattr__(
-        link, "__context__", None
-    )  # The class may forbid assignments, as a frozen dataclass does.
+    # The class may forbid assignments, as a frozen dataclass does.
+    BaseException.__setattr__(link, "__context__", None)
 
 
 # --- Jobs -----------------------------------------------------------------------------------------------

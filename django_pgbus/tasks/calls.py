@@ -19,8 +19,7 @@ from django_pgbus.reprs import shorten
 from django_pgbus.signatures import read_signature
 from django_pgbus.tasks import hints
 
-# The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
-MAX_CACHED_KEYWORDS: Final = 50
+MAX_CACHED_KEYWORDS: Final = 50  # The names of the keywords are part of the cache's key, which must stay small.
 
 
 def call_error(func: Callable[..., Any], positional: int, names: Collection[str] = ()) -> str | None:

@@ -26,8 +26,7 @@ from django_pgbus.tasks.lookup import import_task, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules
 
 
-def _declared() -> dict[str, Declaration]:
-    """Return the imported tasks. The terms of each are its rules, by option."""
+def _declared_tasks() -> dict[str, Declaration]:
     rules_by_option = list(task_rules.items())
     declarations = {}
     for path, module in _imported_tasks().items():
@@ -78,7 +77,7 @@ def _declared_modules() -> dict[str, Declaration]:
     """
     Return the queues of each module's tasks. An app's `tasks` is listed even if it has none, to show that they are gone.
 
-    The declarations name no module, which keeps them out of the hash in `Release.core`.
+    Each `Declaration` has "" as its own module, which keeps it out of the hash in `Release.core`.
     """
     app_task_modules = (f"{app.name}.tasks" for app in apps.get_app_configs())
     queues: dict[str, set[str]] = {module: set() for module in app_task_modules if module in sys.modules}
@@ -88,7 +87,7 @@ def _declared_modules() -> dict[str, Declaration]:
     return {module: Declaration("", {"queues": sorted(names)}) for module, names in queues.items()}
 
 
-TASKS: Final = Kind(name="task", declared=_declared, resolve=_resolve)
+TASKS: Final = Kind(name="task", declared=_declared_tasks, resolve=_resolve)
 SIGNATURES: Final = Kind(name=call_shapes.KIND, declared=_declared_signatures)
 MODULES: Final = Kind(name=MODULE_KIND, declared=_declared_modules)
 

@@ -37,7 +37,7 @@ def meant_by(key: str, option: str | None = None) -> str:
     if isinstance(key, StoredKey):  # It was read from the database, so it is a key already.
         return key
 
-    if key in task_modules:  # This process has imported the task.
+    if key in task_modules:
         declaration = TASKS.declared().get(key)
         if declaration is not None and _uses_default_key(declaration, option):
             return first_names.of(TASKS, key)

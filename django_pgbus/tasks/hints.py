@@ -130,8 +130,7 @@ RESULT_ATTRIBUTES: Final = {
     "worker": "Use .worker_ids.",
 }
 
-# The keywords of enqueue() that were probably meant as options.
-_KEYWORDS: Final = {
+_OPTIONS_PASSED_TO_ENQUEUE: Final = {
     **{name: JOB_OPTIONS[name] for name in ("headers", "link", "link_error", "task_id")},
     "args": _ARGUMENTS,
     "countdown": _RUN_AFTER,
@@ -151,8 +150,8 @@ _KEYWORDS: Final = {
 def for_keywords(names: Iterable[str]) -> str:
     """Return a hint, with a leading space, if one of these keywords of enqueue() was meant as an option."""
     for name in names:
-        if name in _KEYWORDS:
-            return f" {_KEYWORDS[name]}"
+        if name in _OPTIONS_PASSED_TO_ENQUEUE:
+            return f" {_OPTIONS_PASSED_TO_ENQUEUE[name]}"
     return ""
 
 

@@ -58,11 +58,11 @@ def loaded_task(module: str, path: str) -> AnyTask | None:
     return target if issubclass(type(target), Task) else None  # isinstance() would evaluate lazy objects.
 
 
-def imported(path: str, what: str) -> Any:
-    """Return the object at a dotted path, or raise ImportError. `what` is "task" or "handler", for the message."""
+def imported(path: str, kind: str) -> Any:
+    """Return the object at a dotted path, or raise an ImportError such as "The handler shop.ship cannot be imported"."""
     names = path.split(".")
     if len(names) < 2 or not all(name.isidentifier() for name in names):
-        raise ImportError(f"{short_repr(path)} is not the path of a {what}.")
+        raise ImportError(f"{short_repr(path)} is not the path of a {kind}.")
     # Try the longest module name first. "shop.tasks.Orders.charge" is `Orders.charge` in the module "shop.tasks".
     for module_length in range(len(names) - 1, 0, -1):
         module_name = ".".join(names[:module_length])
@@ -78,10 +78,10 @@ def imported(path: str, what: str) -> Any:
                 target = getattr(target, name)
             except AttributeError:
                 raise ImportError(
-                    f"The {what} {shorten(path, 500)} cannot be imported: {module_name} has no {short_repr(name)}."
+                    f"The {kind} {shorten(path, 500)} cannot be imported: {module_name} has no {short_repr(name)}."
                 ) from None
         return target
-    raise ImportError(f"The {what} {shorten(path, 500)} cannot be imported: no module named {short_repr(names[0])}.")
+    raise ImportError(f"The {kind} {shorten(path, 500)} cannot be imported: no module named {short_repr(names[0])}.")
 
 
 def checked_path(task: AnyTask) -> str:
@@ -109,7 +109,7 @@ def checked_path(task: AnyTask) -> str:
 
 # --- Import the modules of the installed apps that declare handlers, streams or schedules -------------------
 
-# The modules to import from each app. Streams come first, because handlers may refer to them.
+# Streams come first, because handlers may refer to them.
 MODULES: Final = ("streams", "handlers")
 
 _is_worker = False
@@ -121,7 +121,7 @@ def is_worker() -> bool:
 
 
 def become_worker() -> None:
-    """Make `is_worker()` true in this process."""
+    """Mark this process as a worker for the rest of its life."""
     global _is_worker
     _is_worker = True
 

@@ -24,7 +24,7 @@ from django_pgbus.tasks.policy import STEP_PREFIX
 
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _BY_NAME: Final = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
-_VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)  # *args and **kwargs
+_VARIADIC: Final = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
 
 def task_of(task: AnyTask | None) -> Any:
@@ -125,13 +125,12 @@ def _inherited_secrets(task: AnyTask, failure_task: AnyTask) -> list[str]:
     names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(STEP_PREFIX)]
     if not names:
         return []
-    layout = _layout(task.func, int(task.takes_context))
-    failure_layout = _layout(failure_task.func, int(failure_task.takes_context))
-    return names if layout == failure_layout else ["*"]
+    parameters = _names_and_kinds(task.func, int(task.takes_context))
+    failure_parameters = _names_and_kinds(failure_task.func, int(failure_task.takes_context))
+    return names if parameters == failure_parameters else ["*"]
 
 
 @lru_cache(maxsize=1024)  # Each enqueue describes the task again.
-def _layout(func: Callable[..., Any], context_count: int) -> list[tuple[str, int]]:
-    """Return the name and kind of each parameter after the context."""
+def _names_and_kinds(func: Callable[..., Any], context_count: int) -> list[tuple[str, int]]:
     parameters = list(read_signature(func).parameters.values())
     return [(parameter.name, parameter.kind) for parameter in parameters[context_count:]]

@@ -18,10 +18,10 @@ from typing import Any
 class _Definition:
     """The first handler that one execution of a module has declared at a path."""
 
-    function: Callable[..., Any]  # without its decorators
+    unwrapped_function: Callable[..., Any]
     module: str
     spec: object  # the module's `__spec__` at that time, which shows a later reload
-    has_namesake: bool = False  # whether another handler was declared at that path
+    has_second_handler: bool = False
 
 
 class Definitions:
@@ -36,8 +36,8 @@ class Definitions:
         first = None if is_first else self._current(path)
         if first is None:
             self._first[path] = _Definition(function, handler.__module__, _spec_of(handler.__module__))
-        elif function is not first.function:
-            first.has_namesake = True
+        elif function is not first.unwrapped_function:
+            first.has_second_handler = True
 
     def is_redefined(self, path: str) -> bool:
         """Return whether the path leads to a later definition instead of its first handler. This imports nothing."""
@@ -48,9 +48,9 @@ class Definitions:
         target: Any = sys.modules.get(first.module)
         for name in qualname.split("."):
             target = getattr(target, name, None)
-        if target is None or inspect.unwrap(target) is first.function:
+        if target is None or inspect.unwrap(target) is first.unwrapped_function:
             return False
-        if first.has_namesake:
+        if first.has_second_handler:
             return True
         # A function that was defined with this name is a later definition, although it is no handler. Anything else is a
         # decorator's result: a wrapper with its own name, or a rebuilt class.

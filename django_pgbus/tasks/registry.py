@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Any
 
-# The module of each imported task, by the task's path.
-task_modules: dict[str, str] = {}
-# The `Rule` objects of those tasks, by option and task path. System checks look for conflicts between them.
+task_modules: dict[str, str] = {}  # {"shop.tasks.charge": "shop.tasks"}
+# {"limit": {"shop.tasks.charge": Limit(...)}}. System checks look for conflicts between the rules of different tasks.
 task_rules: defaultdict[str, dict[str, Any]] = defaultdict(dict)

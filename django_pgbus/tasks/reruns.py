@@ -23,7 +23,7 @@ from django_pgbus.postgres.after_commit import in_autocommit
 
 
 def call_of(job: JobDetails) -> int:
-    """Return the id of the job that made this job's call first."""
+    """Return the id by which the job's call is known, which is its own unless it is a rerun."""
     rerun = document.rerun_in(job.payload)
     return rerun.first if rerun else job.id
 

@@ -41,8 +41,8 @@ STATUS: Final = {
 }
 
 _WORKER_LOST: Final = f"{WorkerLost.__module__}.{WorkerLost.__qualname__}"
-_MAX_ID: Final = 2**63 - 1  # PostgreSQL's largest bigint
-_MAX_ID_DIGITS: Final = len(str(_MAX_ID))
+_MAX_BIGINT: Final = 2**63 - 1
+_MAX_ID_DIGITS: Final = len(str(_MAX_BIGINT))
 When = TypeVar("When", datetime, datetime | None)
 
 
@@ -51,7 +51,7 @@ def parsed_id(result_id: object) -> int | None:
     if isinstance(result_id, bool) or not isinstance(result_id, (str, int)):
         return None
     # Check the size before each conversion, because Python refuses to convert a number with thousands of digits.
-    if isinstance(result_id, int) and abs(result_id) > _MAX_ID:
+    if isinstance(result_id, int) and abs(result_id) > _MAX_BIGINT:
         return None
     text = str(result_id)
     if len(text) > _MAX_ID_DIGITS:
@@ -59,7 +59,7 @@ def parsed_id(result_id: object) -> int | None:
     if not text.isascii() or not text.isdigit() or text.startswith("0"):
         return None
     number = int(text)
-    return number if number <= _MAX_ID else None
+    return number if number <= _MAX_BIGINT else None
 
 
 def job_id_of(result_or_id: object) -> int | None:

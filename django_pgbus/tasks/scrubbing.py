@@ -26,7 +26,7 @@ MASK: Final = "********"
 MIN_SECRET_LENGTH: Final = 4  # Shorter secrets are not searched for, because they would match inside unrelated words.
 _MIN_LINE_LENGTH: Final = 12  # Lines of a multi-line secret that are this long are also masked separately.
 _PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
-_URL_LAYERS: Final = 2  # how many layers of URL encoding to undo; a URL inside a query string has two
+_MAX_URL_DECODINGS: Final = 2  # A URL inside a query string is encoded twice.
 
 _NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")  # not printable ASCII, or special in a string or in HTML
 _URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")  # a whole word that contains "%" or "+"
@@ -43,8 +43,8 @@ class Scrubber:
     """
 
     def __init__(self, secrets: Iterable[Any]) -> None:
-        self._pieces: dict[str, tuple[str, int]] = {}  # maps a piece to its form and its offset in that form
-        self._lengths: dict[str, set[int]] = {}  # maps a prefix to the lengths of the pieces that start with it
+        self._form_and_offset_by_piece: dict[str, tuple[str, int]] = {}
+        self._piece_lengths_by_prefix: dict[str, set[int]] = {}
         for secret in dict.fromkeys(strings_in(list(secrets))):
             for form in _forms(secret):
                 if len(form) >= MIN_SECRET_LENGTH:
@@ -52,7 +52,7 @@ class Scrubber:
 
     def __call__(self, text: str) -> str:
         """Return the text with every secret masked."""
-        if not self._pieces:
+        if not self._form_and_offset_by_piece:
             return text
         text = self._mask_verbatim(text)
         text = _URL_ENCODED.sub(self._mask_url, text)
@@ -63,19 +63,22 @@ class Scrubber:
         last_offset = max(0, len(form) - _PIECE_LENGTH)
         for offset in (*range(0, last_offset, _PIECE_LENGTH), last_offset):
             piece = form[offset : offset + _PIECE_LENGTH]
-            self._pieces.setdefault(piece, (form, offset))
-            self._lengths.setdefault(piece[:MIN_SECRET_LENGTH], set()).add(len(piece))
+            self._form_and_offset_by_piece.setdefault(piece, (form, offset))
+            self._piece_lengths_by_prefix.setdefault(piece[:MIN_SECRET_LENGTH], set()).add(len(piece))
 
     def _spans(self, text: str) -> Iterator[tuple[int, int]]:
         """Yield (start, end) for each secret or fragment in `text`. The spans may overlap."""
-        lengths_by_prefix = self._lengths
+        lengths_by_prefix = (
+            self._piece_lengths_by_prefix
+        )  # The loop reads it for every character, and a local is faster.
         resume_at = 0
         for position in range(len(text)):
             prefix = text[position : position + MIN_SECRET_LENGTH]
             if prefix not in lengths_by_prefix or position < resume_at:
                 continue
             candidates = (text[position : position + length] for length in lengths_by_prefix[prefix])
-            piece = max((candidate for candidate in candidates if candidate in self._pieces), key=len, default="")
+            pieces = (candidate for candidate in candidates if candidate in self._form_and_offset_by_piece)
+            piece = max(pieces, key=len, default="")
             if not piece:
                 continue
             start, end = self._span_around(text, position, piece)
@@ -85,7 +88,7 @@ class Scrubber:
     def _span_around(self, text: str, start: int, piece: str) -> tuple[int, int]:
         """Return the span of the piece at `start`, extended into its neighbouring pieces as far as the text agrees."""
         end = start + len(piece)
-        form, offset = self._pieces[piece]
+        form, offset = self._form_and_offset_by_piece[piece]
         if len(form) <= _PIECE_LENGTH:
             return start, end
         text_before = text[max(0, start - _PIECE_LENGTH) : start]
@@ -113,7 +116,7 @@ class Scrubber:
         """Mask secrets in a URL-encoded word. The word is decoded, since libraries escape different characters."""
         for decode in (unquote, unquote_plus):
             word = match[0]
-            for _ in range(_URL_LAYERS):
+            for _ in range(_MAX_URL_DECODINGS):
                 decoded = decode(word)
                 if decoded == word:
                     break

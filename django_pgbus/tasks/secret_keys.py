@@ -18,7 +18,7 @@ from typing import Final
 from django.utils.crypto import constant_time_compare, salted_hmac
 
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.tasks.rules import secret_key_paths
+from django_pgbus.tasks.rules import sensitive_task_paths
 from django_pgbus.tasks.scrubbing import MASK
 
 PREFIX: Final = "masked:"
@@ -44,12 +44,12 @@ class ListedKey:
 
     @property
     def label(self) -> str:
-        """Return the text to show for the key."""
+        """Return the text for operators to read, in which secrets are masked."""
         return self.name or self.key
 
     @property
     def reference(self) -> str:
-        """Return the key's `reference()`."""
+        """Return the text for links and MCP tools, which is encrypted if the key contains a secret."""
         return reference(self.key, self.name)
 
 
@@ -59,7 +59,7 @@ def for_log(key: str) -> str:
 
     The key is encrypted if any task could put sensitive arguments in its keys.
     """
-    return _encrypt(key) if secret_key_paths else key
+    return _encrypt(key) if sensitive_task_paths else key
 
 
 def resolve(text: str) -> str:

@@ -8,8 +8,8 @@ from weakref import WeakSet
 
 from django_pgbus.tasks.lookup import loaded_task
 
-# The attribute of a function that holds its `Decoration` objects. `functools.wraps()` copies it along with the rules.
-ATTRIBUTE: Final = "_pgbus_decorations"
+# `functools.wraps()` copies this attribute of a function along with its rules.
+_DECORATIONS_ATTRIBUTE: Final = "_pgbus_decorations"
 
 
 @dataclass(frozen=True, eq=False)
@@ -26,16 +26,16 @@ _unused: WeakSet[Decoration] = WeakSet()
 
 
 def add(function: Any, decorator: str) -> None:
-    """Record that a function has got a rule."""
+    """Count a function's new rule as unused, until `@task` calls `mark_used()`."""
     name = getattr(function, "__qualname__", None) or getattr(function, "__name__", type(function).__name__)
     module = str(getattr(function, "__module__", ""))
     decoration = Decoration(decorator, module, f"{module}.{name}")
-    setattr(function, ATTRIBUTE, (*_decorations(function), decoration))
+    setattr(function, _DECORATIONS_ATTRIBUTE, (*_decorations(function), decoration))
     _unused.add(decoration)
 
 
 def mark_used(function: Any) -> None:
-    """Record that a function has become a task."""
+    """Keep the system check pgbus.W038 from warning about the rules of a function that has become a task."""
     for decoration in _decorations(function):
         _unused.discard(decoration)
 
@@ -50,4 +50,4 @@ def find() -> list[Decoration]:
 
 
 def _decorations(function: Any) -> tuple[Decoration, ...]:
-    return getattr(function, ATTRIBUTE, ())
+    return getattr(function, _DECORATIONS_ATTRIBUTE, ())

@@ -54,11 +54,11 @@ def imports():
 
 def disabled(process, *groups):
     set_up("django_pgbus.contrib.celery", DISABLED_PATCHES=groups)
-    patches.is_child = process == "child"
+    patches.is_pool_child = process == "child"
     for when in patches.When:
         patches.install(when)
     for patch in patches.PATCHES:
-        is_wanted = patch.group not in groups and (patch.in_child or not patches.is_child)
+        is_wanted = patch.group not in groups and (patch.also_in_pool_child or not patches.is_pool_child)
         for name in patch.names.split():
             assert reaches_pgbus(patches.find_owner(patch), name) == is_wanted, patch
 

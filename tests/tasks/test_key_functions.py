@@ -32,7 +32,7 @@ from django_pgbus.worker import stages
 @pytest.fixture(autouse=True)
 def fresh_process(monkeypatch):
     monkeypatch.setattr(unused_rules, "_unused", WeakSet())
-    monkeypatch.setattr(shared_keys, "_reported", set())
+    monkeypatch.setattr(shared_keys, "_reported_task_pairs", set())
     monkeypatch.setattr(lookup, "_is_worker", False)
     monkeypatch.setattr(checks, "task_modules", {sync.module_path: __name__})
 

@@ -84,4 +84,4 @@ def test_the_validation_cache_is_bounded(ours, monkeypatch):
     monkeypatch.setattr(backend, "MAX_CACHED_TASKS", 2)
     for priority in range(5):
         ours.enqueue(nothing.using(priority=priority), [], {})
-    assert len(ours._valid) <= 2
+    assert len(ours._validated_tasks) <= 2

@@ -29,7 +29,7 @@ EVERYTHING = (1, 1, ["in code", "run time"])
 def _test_name(monkeypatch, db):
     sql.MARK_TEST_DATABASE.count()
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
-    monkeypatch.setattr(apps, "_configured_names", {"default": "shop"})
+    monkeypatch.setattr(apps, "_original_database_names", {"default": "shop"})
     with mock.patch.dict(os.environ):
         yield
     connection_created.disconnect(apps._reset_kept_clone)
@@ -92,7 +92,7 @@ def test_a_tests_own_migrate_keeps_them():
 
 @pytest.mark.parametrize("alias", ["default", "other"])
 def test_a_configured_database_keeps_them_whatever_its_name(alias):
-    apps._configured_names[alias] = connection.settings_dict["NAME"]
+    apps._original_database_names[alias] = connection.settings_dict["NAME"]
     assert survivors() == EVERYTHING
 
 

@@ -102,7 +102,7 @@ def test_a_process_that_may_be_a_shared_server_is_not_taken_for_the_jobs(monkeyp
 
 
 def test_a_hidden_initializer_is_reported_once(monkeypatch, warnings):
-    hidden = internals.INITIALIZER._replace(read=lambda: object()._initializer)
+    hidden = internals.INITIALIZER._replace(read_from_instance=lambda: object()._initializer)
     assert not internals.has(hidden)
     assert not internals.has(hidden)
     assert len(warnings) == 1
