@@ -19,13 +19,13 @@ class Contents(NamedTuple):
     """The part of a release that never changes."""
 
     apps: tuple[str, ...]
-    declarations: Mapping[str, Declared]  # by kind
+    declarations_by_kind: Mapping[str, Declared]
 
 
 def read(rows: Iterable[Any], cached: Mapping[str, Contents]) -> dict[str, Contents]:
     """Return the contents for each row of `sql.RELEASES`, by fingerprint."""
     by_fingerprint = {}
-    previous = Contents(apps=(), declarations={})
+    previous = Contents(apps=(), declarations_by_kind={})
     # A row holds only its changes to the row with the previous `nth`, and nothing at all if its release is cached.
     for row in sorted(rows, key=lambda row: row.nth):
         contents = cached.get(row.fingerprint) or _parse(row.contents, previous)
@@ -48,7 +48,7 @@ def _parse(text: str, previous: Contents) -> Contents:
     apps, changes_by_kind = json.loads(text)
     declarations = {}
     for kind, changes in changes_by_kind.items():
-        declarations[kind] = _apply(changes, previous.declarations.get(kind, {}))
+        declarations[kind] = _apply(changes, previous.declarations_by_kind.get(kind, {}))
     return Contents(tuple(apps), declarations)
 
 

@@ -17,15 +17,15 @@ from django_pgbus.releases.kinds import Kind
 
 class _Cache:
     view: known.View | None = None
-    first_names: dict[tuple[str, str], str] = {}  # by kind and current name
+    by_kind_and_name: dict[tuple[str, str], str] = {}
 
 
 def of(kind: Kind, name: str) -> str:
     """Return the first name of something that this code declares. A process's first call runs one statement."""
-    first_name = _Cache.first_names.get((kind.name, name))
+    first_name = _Cache.by_kind_and_name.get((kind.name, name))
     if first_name is None:
         first_name = _find(kind, name)
-        _Cache.first_names[kind.name, name] = first_name
+        _Cache.by_kind_and_name[kind.name, name] = first_name
     return first_name
 
 
@@ -47,13 +47,13 @@ def load() -> None:
     except ProgrammingError:
         fresh_view = known.View.empty()
     _Cache.view = fresh_view
-    _Cache.first_names = {}
+    _Cache.by_kind_and_name = {}
 
 
 def forget() -> None:
     """Make this process one that has not read the releases."""
     _Cache.view = None
-    _Cache.first_names = {}
+    _Cache.by_kind_and_name = {}
 
 
 def _find(kind: Kind, name: str) -> str:

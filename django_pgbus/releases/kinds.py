@@ -10,12 +10,16 @@ Terms = Mapping[str, Any]
 
 
 class Declaration(NamedTuple):
-    """Something that code declares. `terms` are JSON values, whose meaning depends on the kind."""
+    """
+    Something that code declares. `terms` are JSON values, whose meaning depends on the kind.
+
+    After the renames a -> b -> c, the first name of `c` is "a". Its aliases are those of "a" and "b" that still import.
+    """
 
     module: str
     terms: Terms
-    first_name: str = ""  # its name before the first rename, which identifies it under every name
-    aliases: tuple[str, ...] = ()  # the earlier names that still lead to it
+    first_name: str = ""
+    aliases: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,7 +30,7 @@ class Kind:
     declared: returns what this process has imported, by name.
     resolve: takes a name that another release declares, with its declaration if that is known. It returns the name that
         this code has for the same thing, or None. It may import modules, and must not raise.
-    stored: returns further names to resolve, which releases of pgbus before 0.4.0 may have stored.
+    stored: returns further names to resolve. pgbus before 0.4.0 recorded no releases, but may have stored such names.
     handles: returns whether a declaration with these terms covers a detail of a job, such as its topic. See `needs.py`.
     allows_late_alias: whether only workers store anything under a first name, so that it can change until one has run.
     """

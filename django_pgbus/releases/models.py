@@ -14,12 +14,12 @@ class Release(models.Model):
     # A hash of what the discovered modules declare. It is equal for a release's `migrate` and its workers, whereas the
     # fingerprint also covers whatever else a process has imported.
     core = models.CharField(max_length=32)
-    apps = models.JSONField()  # the names of the installed apps
+    apps = models.JSONField()
     declarations = models.JSONField()  # by kind and name
     first_seen_at = models.DateTimeField(db_default=ClockTimestamp())
     deployed_at = models.DateTimeField(db_default=ClockTimestamp())  # orders the releases; each `migrate` renews it
     migrated_at = models.DateTimeField(null=True)
-    worked_at = models.DateTimeField(null=True)  # when a worker was last seen to run it
+    worked_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "pgbus_releases"

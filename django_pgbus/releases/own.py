@@ -20,7 +20,7 @@ from django_pgbus.releases import known, sql
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.releases.renames import Declared
 
-# The modules of each app that both `migrate` and workers import.
+# Both `migrate` and workers import these modules of each app, whatever else they import.
 DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
 FINGERPRINT_LENGTH: Final = 32
 
@@ -30,8 +30,8 @@ class _Row(NamedTuple):
 
     fingerprint: str
     core: str
-    apps: str  # JSON
-    declarations: str  # JSON
+    apps: str
+    declarations: str
 
 
 class _Worker:
@@ -55,7 +55,7 @@ def store_for_migrate(kinds: Iterable[Kind]) -> None:
     """Store this code as the newest release. Locks: releases."""
     row = _describe(kinds)
     sql.STORE.row(**row._asdict(), migrates=True)
-    known.view(fresh=True)  # Refresh the cache, which lacks this release.
+    known.view(fresh=True)  # The cached view lacks this release.
 
 
 def forget() -> None:

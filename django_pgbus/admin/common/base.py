@@ -30,7 +30,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.queues.stats import Count
 
-METHODS = ("GET", "HEAD", "POST")  # The methods that confirmation pages and forms accept.
+FORM_METHODS = ("GET", "HEAD", "POST")
 
 P = ParamSpec("P")
 Self = TypeVar("Self", bound="PgbusAdmin")
@@ -82,7 +82,7 @@ def timestamp_field(name: str, label: Any) -> Any:
 class PgbusAdmin(Entry):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
-    heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
+    heavy: ClassVar[tuple[str, ...]] = ()  # Loading columns such as payloads would slow the change list down.
 
     # Keep the action bar above the list: without it Django renders an inline style, which a strict Content Security Policy
     # blocks.
@@ -114,7 +114,7 @@ class PgbusAdmin(Entry):
         return None if key_problem(object_id) else super().get_object(request, object_id, from_field)
 
     def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[BoundedChangeList]:
-        """Return the change list class that limits its queries."""
+        """Keep the list fast on a large table, whatever its query string asks for."""
         return BoundedChangeList
 
     def attach_display_data(self, request: HttpRequest, rows: Sequence[Any]) -> None:
@@ -122,7 +122,7 @@ class PgbusAdmin(Entry):
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        """Render the change list."""
+        """Give Django's change list a statement timeout."""
         return super().changelist_view(request, extra_context)
 
     @with_statement_timeout
@@ -139,7 +139,7 @@ class PgbusAdmin(Entry):
         return response
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Extend the template context of the detail page. A hook for subclasses."""
+        """Let a subclass add to the detail page. `context["original"]` is the row."""
 
     @viewing  # Django checks the permission only after loading the row, which reveals whether the row exists.
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
@@ -197,7 +197,7 @@ class SinglePageAdmin(PgbusAdmin, SinglePageEntry):
 
     @viewing
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Render the page."""
+        """Serve the page at the list URL, to which the admin's menu links."""
         return self.page(request, self.page_template, {**self.page_context(request), **(extra_context or {})})
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:

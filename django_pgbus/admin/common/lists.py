@@ -59,8 +59,8 @@ class BoundedChangeList(ChangeList):
         """Load one page of rows and attach their display data."""
         super().get_results(request)
         assert isinstance(self.paginator, BoundedPaginator)
-        # These three are for pgbus's own templates.
-        self.shown = self.paginator.shown  # the number of rows as a text, such as "about 1,230,000"
+        # pgbus's templates read these three, as in "about 1,230,000 batches".
+        self.shown = self.paginator.shown
         self.paging_limit = formatting.number(self.result_count)
         self.has_new_markup = NEW_ADMIN_MARKUP
 
@@ -78,7 +78,7 @@ class ChoiceFilter(SimpleListFilter):
     """A filter with a few choices."""
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
-        """Apply the selected choice, if there is one."""
+        """Call `chosen()`, which subclasses override, only if the URL has a value for this filter."""
         value = self.value()
         return queryset if value is None else self.chosen(queryset, value)
 

@@ -22,7 +22,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpR
 from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
-from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.reprs import escaped
 
 # A project may override `confirm.html`, so these fields of a `Confirmation` keep their earlier names there.
@@ -79,12 +79,12 @@ def action_view(
     """
     Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`.
 
-    `then` takes the result's document, such as {"id": 7}, and returns another address to go to.
+    An action that creates a job goes to that job instead: `then` takes its result, such as {"id": 7}, and returns the URL.
     """
     if not admin.has_all(request, *action.permissions):
         raise PermissionDenied
-    if request.method not in METHODS:
-        return HttpResponseNotAllowed(METHODS)
+    if request.method not in FORM_METHODS:
+        return HttpResponseNotAllowed(FORM_METHODS)
 
     is_confirmed = request.POST.get("post") == "yes" and action.confirmed(request.POST)
     try:
@@ -151,7 +151,7 @@ class ObjectActionAdmin(SinglePageAdmin):
     object_actions: ClassVar[tuple[Action, ...]] = ()
 
     def get_action_names(self) -> list[str]:
-        """Return the names of `object_actions`."""
+        """Name the routes that `action_routes()` leads to `named_action_view()`."""
         return [action.name for action in self.object_actions]
 
     def may(self, request: HttpRequest, action: Action) -> bool:

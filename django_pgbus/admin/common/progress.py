@@ -17,45 +17,45 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.jobs.stats import MAX_JOB_ID
 
-NUMBER_FIELDS: Final = ("total", "done", "left", "after")
+FORM_NAMES: Final = {"total": "total", "done": "done", "left": "left", "last_id": "after"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActionProgress:
-    """The progress of an admin action that runs over several requests."""
+    """The progress of an action over several requests. A processed job is either `done` or `left` unchanged."""
 
     total: int
-    about: bool = False  # whether `total` is only a lower bound
-    done: int = 0  # jobs that were changed
-    left: int = 0  # jobs that were left unchanged
-    after: int = 0  # the last id processed
-    over: bool = False  # whether the action has finished
+    total_is_lower_bound: bool = False
+    done: int = 0
+    left: int = 0
+    last_id: int = 0
+    over: bool = False
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> ActionProgress | None:
         """Read the progress from form data, or return None if its fields are missing or invalid."""
         try:
-            numbers = {name: int(data[name]) for name in NUMBER_FIELDS}
+            numbers = {attribute: int(data[form_name]) for attribute, form_name in FORM_NAMES.items()}
         except (KeyError, ValueError):
             return None
         if not all(0 <= number <= MAX_JOB_ID for number in numbers.values()):
             return None
-        return cls(**numbers, about=data.get("about") == "1", over=False)
+        return cls(**numbers, total_is_lower_bound=data.get("about") == "1", over=False)
 
     def hidden(self) -> list[tuple[str, Any]]:
         """Return the hidden form fields that carry the progress to the next request."""
-        numbers = [(name, getattr(self, name)) for name in NUMBER_FIELDS]
-        return [*numbers, ("about", int(self.about))]
+        numbers = [(form_name, getattr(self, attribute)) for attribute, form_name in FORM_NAMES.items()]
+        return [*numbers, ("about", int(self.total_is_lower_bound))]
 
-    def advance(self, ids: Sequence[int], done: int, *, over: bool) -> ActionProgress:
-        """Return the progress after processing `ids`, of which `done` were changed."""
-        unchanged = len(ids) - done
-        last_id = ids[-1] if ids else self.after
-        return replace(self, done=self.done + done, left=self.left + unchanged, after=last_id, over=over)
+    def advance(self, ids: Sequence[int], changed: int, *, over: bool) -> ActionProgress:
+        """Return the progress after one more batch of jobs, whose ids are in the order of processing."""
+        unchanged = len(ids) - changed
+        last_id = ids[-1] if ids else self.last_id
+        return replace(self, done=self.done + changed, left=self.left + unchanged, last_id=last_id, over=over)
 
     @property
     def processed(self) -> int:
-        """Return the number of jobs processed so far, whether changed or not."""
+        """Return the value of the progress bar."""
         return self.done + self.left
 
     @property
@@ -65,11 +65,11 @@ class ActionProgress:
 
     @property
     def text(self) -> str:
-        """Return a sentence that describes the progress."""
+        """Return the headline of `progress.html`, such as "10,000 of 25,000 done"."""
         number = formatting.number(self.done)
         if self.over:
             return gettext("Finished: %(number)s done.") % {"number": number}
-        if self.about:
+        if self.total_is_lower_bound:
             return gettext("%(number)s done so far.") % {"number": number}
         return gettext("%(number)s of %(total)s done.") % {"number": number, "total": formatting.number(self.total)}
 

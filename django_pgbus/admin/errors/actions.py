@@ -20,7 +20,7 @@ from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeo
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.entries import ErrorsEntry
 from django_pgbus.admin.errors.filters import job_filter, read_filters, unsupported_filters
-from django_pgbus.admin.jobs.actions import MATCHING_LABELS
+from django_pgbus.admin.jobs.actions import ALL_MATCHES_LABELS
 from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.admin.jobs.selection import act, permitted_states
 from django_pgbus.queues.models import DeadLetter, Delayed
@@ -29,8 +29,7 @@ from django_pgbus.reporting.errors import GroupState
 from django_pgbus.reporting.job_status import Text
 
 GROUP_STATES: Final = tuple(ErrorsEntry.tables)
-# By the state of a group and the name of the route.
-ACTIONS: Final[dict[tuple[GroupState, str], JobAction]] = {
+ACTION_BY_STATE_AND_ROUTE: Final[dict[tuple[GroupState, str], JobAction]] = {
     ("dead", "retry"): RETRY,
     ("dead", "discard"): CANCEL,
     ("retrying", "retry"): RUN_NOW,
@@ -44,7 +43,7 @@ class GroupActionAdmin(SinglePageAdmin):
 
     def may(self, request: HttpRequest, state: GroupState, name: str) -> bool:
         """Return whether the user may run the action on jobs in this state."""
-        return errors.JOB_STATES[state] in permitted_states(self, request, ACTIONS[state, name])
+        return errors.JOB_STATES[state] in permitted_states(self, request, ACTION_BY_STATE_AND_ROUTE[state, name])
 
     @with_statement_timeout
     def named_action_view(self, request: HttpRequest, name: str) -> HttpResponse:
@@ -72,7 +71,7 @@ class GroupActionAdmin(SinglePageAdmin):
             raise PermissionDenied
 
         # With both states, one action retries the dead letters and runs the delayed retries now.
-        action = RETRY_OR_RUN if len(states) > 1 else ACTIONS[states[0], name]
+        action = RETRY_OR_RUN if len(states) > 1 else ACTION_BY_STATE_AND_ROUTE[states[0], name]
         search = _job_search(request.GET, group_id, filters, states)
         back = f"{self.url('changelist')}?{urlencode(filters)}".removesuffix("?")
         return act(self, request, action, search, back)
@@ -106,4 +105,4 @@ def label_for_all(states: Sequence[GroupState]) -> Text:
     """Return the name of the action that retries all of a task's failed jobs in these states."""
     if len(states) > 1:
         return gettext("Retry and run all now")
-    return MATCHING_LABELS[ACTIONS[states[0], "retry"]]
+    return ALL_MATCHES_LABELS[ACTION_BY_STATE_AND_ROUTE[states[0], "retry"]]

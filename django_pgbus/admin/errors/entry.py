@@ -9,15 +9,13 @@ from django.utils.translation import gettext_lazy as _
 
 
 class Error(models.Model):  # noqa: DJ008  (it has no instances)
-    """
-    The admin lists only models, but error groups have no table.
-
-    This model is defined in a registry of its own, so it needs no migration, content type or permission.
-    """
+    """The admin lists only models, but error groups have no table."""
 
     id = models.BigIntegerField(primary_key=True)
 
     class Meta:
+        # Register the model in a new, empty registry instead of the project's. `migrate` then never sees it, and creates
+        # no migration, content type or permission for it.
         apps = Apps()
         app_label = "pgbus"
         managed = False
@@ -26,4 +24,6 @@ class Error(models.Model):  # noqa: DJ008  (it has no instances)
         verbose_name_plural = _("errors")
 
 
-Error._meta.apps = installed_apps  # Templates and themes read the app's name from `_meta.app_config`.
+# Templates and themes read the app's name from `_meta.app_config`, which the empty registry lacks. Pointing the finished
+# class at the project's registry gives it that, without registering it there.
+Error._meta.apps = installed_apps

@@ -15,7 +15,7 @@ from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.inputs import parse_time
 
 FILTERS: Final = ("task", "queue", "exception", "since", "until")
-JOB_LIST_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]  # Only the Jobs page has these.
+JOBS_PAGE_ONLY_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]
 MAX_FILTER_LENGTH: Final = 1_000
 
 
@@ -26,7 +26,7 @@ def read_filters(query: QueryDict) -> dict[str, str]:
 
 def unsupported_filters(query: QueryDict) -> dict[str, str]:
     """Return the filters of the Jobs page that this page cannot apply. Ignoring one would widen an action."""
-    return _values_of(JOB_LIST_FILTERS, query)
+    return _values_of(JOBS_PAGE_ONLY_FILTERS, query)
 
 
 def _values_of(names: Iterable[str], query: QueryDict) -> dict[str, str]:

@@ -36,7 +36,7 @@ class DeadLetterAdmin(AllJobsAdmin, DeadLetterEntry):
 
     @admin.display(description=_("reason"))
     def reason_text(self, obj: Any) -> str:
-        """Return the reason why the job became a dead letter."""
+        """Show the stored reason, such as "exhausted", in the operator's words."""
         return str(obj.get_reason_display())
 
     died = timestamp_field("died_at", _("failed at"))

@@ -36,8 +36,7 @@ from django_pgbus.reporting.formatting import path_html, topic_html
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Codes, Contents
 
-# Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
-# replacement, because a handler's return value is not stored.
+# The result has no replacement, because a handler's return value is not stored.
 EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
 
 
@@ -58,7 +57,7 @@ def copy_rows(
     """
     Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission.
 
-    `errors` has the masked contents of the dead letters whose last error is to be shown, by id.
+    A row shows its last error only if `errors` has the masked contents for its job's id.
     """
     codes = Codes()
     rows = []
@@ -173,11 +172,7 @@ class EventCopiesAdmin(JobActionAdmin):
 
     @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
-        """
-        Return a text saying that the handler skips duplicate events (is idempotent).
-
-        This field is shown only for such handlers.
-        """
+        """Always say yes, because `_event_fields()` adds this field only for an idempotent handler."""
         return gettext("yes: once this handler has handled the event, duplicates are skipped")
 
     @admin.display(description=_("payload"))

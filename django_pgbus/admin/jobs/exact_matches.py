@@ -34,7 +34,7 @@ class ExactMatches:
         self.admin = admin
         self.request = request
         self.text = text
-        self.job_id = parsed_id(text)  # None unless the text is a possible id
+        self.job_id = parsed_id(text)
 
     def suggest_locks(self, page: JobPage) -> None:
         """Link to the same search on Locks. Keys are far fewer than jobs, so it may find what the scan has not reached."""
@@ -43,7 +43,7 @@ class ExactMatches:
 
     def link_to_event(self, page: JobPage) -> None:
         """Link to the event whose id is the text, if there is one."""
-        if page.event and (url := self.admin.link(self.request, Subscription, q=page.event)):
+        if page.searched_event_id and (url := self.admin.link(self.request, Subscription, q=page.searched_event_id)):
             page.notes.append(Note(text=_("This is an event ID. View the status of the event."), url=url))
 
     def link_to_excluded_job(self, page: JobPage) -> None:
@@ -54,10 +54,10 @@ class ExactMatches:
 
     def add_jobs(self, page: JobPage, visible_places: Sequence[str]) -> None:
         """Add the jobs that hold or wait for the key, and put the job with this id first."""
-        page.key_users = self._visible_key_users()
-        page.notes += self._key_notes(page.key_users)
+        page.searched_key_users = self._visible_key_users()
+        page.notes += self._key_notes(page.searched_key_users)
 
-        ids = set(page.key_users.jobs)
+        ids = set(page.searched_key_users.jobs)
         if self.job_id is not None:
             ids.add(self.job_id)
         unlisted_ids = ids - {job.id for job in page.jobs}

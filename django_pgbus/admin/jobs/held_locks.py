@@ -24,7 +24,7 @@ from django_pgbus.reporting.holders import describe_holders
 from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
-MAX_LISTED_LOCKS: Final = 20  # The most uniqueness keys that a job's page lists.
+MAX_LISTED_UNIQUENESS_KEYS: Final = 20
 # A uniqueness key with this strategy is held by a batch, and its `message_id` is the id of that batch.
 BATCH_STRATEGY: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
@@ -40,7 +40,6 @@ def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str
 
 
 def _slot_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
-    """Yield a table row for the concurrency slot that the job holds, if any."""
     if concurrency_stats.slot_of(job.pk) is None:  # Most jobs have none, and then one query is enough.
         return
     holder = describe_holders([job.pk], now=job.situation).get(job.pk)
@@ -55,9 +54,8 @@ def _slot_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dic
 
 
 def _uniqueness_key_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
-    """Yield a row for each uniqueness key that the job holds."""
     locks = UniquenessKey.objects.using(database()).filter(message_id=job.pk).exclude(strategy=BATCH_STRATEGY)
-    for lock in locks.order_by("key")[:MAX_LISTED_LOCKS]:
+    for lock in locks.order_by("key")[:MAX_LISTED_UNIQUENESS_KEYS]:
         name = job_labels.key_name(lock.key, job)
         if name == lock.key:  # The job has no other name for the key, but the lock may have one.
             name = formatting.printable(lock.name or lock.key)

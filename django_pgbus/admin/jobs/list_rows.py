@@ -34,9 +34,9 @@ from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemS
 from django_pgbus.reporting.masking import Code, Contents, exception_class, listed_contents
 from django_pgbus.worker.models import Worker
 
-MAX_NAME_CHARACTERS: Final = 200  # of the job's name in the label of its checkbox
+MAX_CHECKBOX_LABEL_CHARACTERS: Final = 200
 SHORT_ID_CHARACTERS: Final = 8
-DETAIL_CELLS: Final = ("key", "holds", "progress", "error")  # These share the second line of the State column.
+SECOND_LINE_CELLS: Final = ("key", "holds", "progress", "error")
 
 
 class JobRows:
@@ -63,7 +63,7 @@ class JobRows:
         self.offers_rerun = admin.offers_rerun(request, page.filter)
 
     def build(self) -> list[dict[str, Any]]:
-        """Return a row for each job on the page."""
+        """Return the rows, reading the contents and the progress of all their jobs at once."""
         contents = listed_contents(self.page.jobs)
         progress = progress_reports.read(job.id for job in self.page.jobs)
         return [self._row(job, contents[job.id], progress.get(job.id)) for job in self.page.jobs]
@@ -74,7 +74,7 @@ class JobRows:
         error = _error_summary(job, contents)
         row = {
             "id": str(job.id),
-            "text": formatting.shortened(str(job), MAX_NAME_CHARACTERS),
+            "text": formatting.shortened(str(job), MAX_CHECKBOX_LABEL_CHARACTERS),
             "url": self.admin.link(self.request, job_labels.MODELS[job.place], "change", quote(job.id)),
             "path": self._filter_link(formatting.path_html(job.task), task=job.task),
             "arguments": _arguments_html(contents.preview),
@@ -89,7 +89,7 @@ class JobRows:
             "repeats_state": job.place == stats.PARKED and status.state == texts_for(job.waits_for).state,
             "key": _awaited_key(job),
             "key_url": self._locks_url(job),
-            "holds": _holding_text(job, self.page.key_users),
+            "holds": _holding_text(job, self.page.searched_key_users),
             "error": error,
             "error_html": self._error_html(job, error),
             "attempts": formatting.number(job.attempts),
@@ -98,7 +98,7 @@ class JobRows:
             "cancel_url": self._cancel_url(job),
             "selectable": job.place != stats.DONE or self.offers_rerun,
         }
-        row["has_details"] = any(row[name] for name in DETAIL_CELLS)
+        row["has_details"] = any(row[name] for name in SECOND_LINE_CELLS)
         return row
 
     def _locks_url(self, job: ListedJob) -> str:
@@ -140,10 +140,10 @@ class JobRows:
 
 
 class Time(NamedTuple):
-    """The two lines of the Time column."""
+    """The two lines of the Time column, such as "in 5 min" and "14:30:00"."""
 
-    relative: str = ""  # such as "in 5 min"
-    absolute: str = ""  # such as "14:30:00"
+    relative: str = ""
+    absolute: str = ""
 
 
 def _time(job: ListedJob, snapshot: SystemSnapshot) -> Time:
@@ -171,6 +171,7 @@ def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: Sy
     if need_of(job.waits_for, job.key):  # The job waits for newer code, which the reason names.
         return str(status.reason)
     is_parked_and_due = job.place == stats.PARKED and job.due_at is None
+    # If the key is halted or paused, the status has a reason that says so, and that is kept.
     if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stop_of(job):
         return str(texts_for(job.waits_for).before_key)  # The row shows the key after these words.
     if status.reason is job_status.TASK_NOT_FOUND:

@@ -68,11 +68,11 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
         if stack := job.view.stack:
             context["pgbus_stack"] = stack
             context["pgbus_stack_since"] = job_labels.since(stack.since, job.situation.pauses.now)
-            context["pgbus_unknown_place"] = UNKNOWN_PLACE  # the text for a stack that the worker could not see
+            context["pgbus_unknown_place"] = UNKNOWN_PLACE
 
     @admin.display(description=_("suspect"))
     def suspicion(self, obj: Any) -> str:
-        """Return whether the job is a suspect: one that was running when its worker process died."""
+        """Explain a "yes", since few operators know the term."""
         if obj.suspect:
             return gettext("yes: a worker process exited while running this job, so it runs in isolation")
         return gettext("no")
@@ -89,17 +89,17 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
 
     @admin.display(description=_("ready since"))
     def in_line_since(self, obj: Any) -> str:
-        """Return when the job became ready."""
+        """Return a text such as "14:30:00, for 5 min"."""
         return job_labels.since(obj.ready_at, obj.situation.pauses.now)
 
     @admin.display(description=singular_lazy("worker"))
     def worker_now(self, obj: Any) -> str:
-        """Return the worker that currently holds the job."""
+        """Return the worker only while it holds a lease on the job."""
         return self.worker_name(obj) if obj.leased_until else self.get_empty_value_display()
 
     @admin.display(description=_("claimed at"))
     def claimed(self, obj: Any) -> str:
-        """Return when the worker claimed the job."""
+        """Return the time of the claim only while the job is running."""
         if not obj.leased_until:
             return self.get_empty_value_display()
         return job_labels.since(obj.claimed_at, obj.situation.pauses.now)
@@ -118,11 +118,7 @@ class DelayedAdmin(AllJobsAdmin, DelayedEntry):
     )
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        """
-        Annotate each job with its own limit on attempts, if it has one.
-
-        The limit is read from the record of the job's last error, as in the job list.
-        """
+        """Add the limit for "Attempt 2 of 5". As in the job list, it comes from the record of the job's last error."""
         # `errors` is a JSON array with an object for each failed attempt, such as [{"max_attempts": 5, ...}].
         limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
         rows: QuerySet[Any] = super().get_queryset(request).annotate(own_max_attempts=limit)

@@ -36,7 +36,6 @@ TABLE_LABELS: Final[dict[str, Text]] = {
     stats.DEAD: _("dead letters"),
 }
 PER_PAGE: Final = 50
-# If the query over all job tables times out, each table is queried separately with this timeout.
 PER_TABLE_TIMEOUT_MS: Final = 1_000
 MIN_SCAN_SECONDS: Final = 0.2  # A scan gets this long even if the page's deadline has passed.
 SCAN_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
@@ -56,15 +55,15 @@ class JobPage:
 
     jobs: Sequence[ListedJob] = ()
     filter: JobFilter | None = None  # None if no search has run
-    problem: str = ""  # why the search is invalid
-    matches: Count | None = None  # on all pages together; None if they were not counted
-    order: Text = ""  # a sentence that describes it; empty if the newest job is first
+    search_error: str = ""
+    total_matches: Count | None = None  # None if they were not counted
+    order_text: Text = ""  # empty if the newest job is first
     next_parameters: dict[str, Any] = field(default_factory=dict)  # such as {"p": 2}; empty on the last page
-    cut_short: bool = False  # whether a scan reached its limit before the page was full
-    coverage: str = ""  # a sentence that says how far the search got
+    is_scan_cut_short: bool = False
+    coverage_text: str = ""
     notes: list[Note] = field(default_factory=list)
-    event: UUID | None = None  # the event whose id is the search text
-    key_users: KeyUsers = field(default_factory=KeyUsers)  # of the key that is the search text
+    searched_event_id: UUID | None = None
+    searched_key_users: KeyUsers = field(default_factory=KeyUsers)
 
 
 def newest_page(places: Sequence[str], below: int) -> JobPage:
@@ -104,13 +103,13 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
     jobs_by_id = {job.id: job for job in load_jobs(ordered.ids, [place])}
     jobs = [jobs_by_id[id] for id in ordered.ids[:PER_PAGE] if id in jobs_by_id]
     matches = count_matches(filter, COUNT_SECONDS, at_least=len(ordered.ids))
-    page = JobPage(jobs=jobs, filter=filter, order=ordered.description, matches=matches)
+    page = JobPage(jobs=jobs, filter=filter, order_text=ordered.description, total_matches=matches)
 
     has_more_ids = len(ordered.ids) > PER_PAGE
     if has_more_ids and offset < last_offset:
         page.next_parameters = {"p": page_number + 1}
     elif has_more_ids or matches.more or matches.number > offset + len(ordered.ids):
-        page.coverage = gettext("More jobs may match. Add a filter, or download the list to get them all.")
+        page.coverage_text = gettext("More jobs may match. Add a filter, or download the list to get them all.")
     return page
 
 
@@ -124,24 +123,24 @@ def scanned_page(search: JobSearch, filter: JobFilter, cursor: str, deadline: fl
 
     is_first_page = not cursor
     is_last_page = not scan.cursor
-    page = JobPage(jobs=scan.jobs, filter=filter, event=scan.event)
+    page = JobPage(jobs=scan.jobs, filter=filter, searched_event_id=scan.event)
     if not is_last_page:
         page.next_parameters = {"cursor": scan.cursor}
-        page.cut_short = len(scan.jobs) < PER_PAGE
+        page.is_scan_cut_short = len(scan.jobs) < PER_PAGE
 
-    if page.cut_short:
-        page.coverage = _coverage_text(scan)
+    if page.is_scan_cut_short:
+        page.coverage_text = _coverage_text(scan)
         if is_first_page:
-            page.matches = Count(len(scan.jobs), more=True)
+            page.total_matches = Count(len(scan.jobs), more=True)
         return page
 
     if is_last_page and (search.text or not is_first_page):
-        page.coverage = gettext("The search is complete: no older job matches.")
+        page.coverage_text = gettext("The search is complete: no older job matches.")
     if is_first_page and is_last_page:
-        page.matches = Count(len(scan.jobs))
+        page.total_matches = Count(len(scan.jobs))
     else:
         seconds_left = max(deadline - monotonic(), 0)
-        page.matches = count_matches(filter, min(seconds_left, COUNT_SECONDS), at_least=len(scan.jobs))
+        page.total_matches = count_matches(filter, min(seconds_left, COUNT_SECONDS), at_least=len(scan.jobs))
     return page
 
 

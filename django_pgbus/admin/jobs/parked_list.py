@@ -36,7 +36,7 @@ from django_pgbus.reporting.holders_sql import HELD_KEYS
 from django_pgbus.reporting.job_status import SystemSnapshot
 
 MAX_HOLDERS: Final = 101  # One is named, and the others are counted.
-VIEW_PERMISSIONS: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}  # by `waits_for`
+VIEW_PERMISSION_BY_KIND: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}
 
 
 class ParkedList:
@@ -49,7 +49,7 @@ class ParkedList:
         self.request = request
         self.jobs = jobs
         self.visible_kinds = {
-            kind for kind, permission in VIEW_PERMISSIONS.items() if page.has_all(request, permission)
+            kind for kind, permission in VIEW_PERMISSION_BY_KIND.items() if page.has_all(request, permission)
         }
         self.stuck = Stuck()
         self.held_keys = self._read_held_keys()

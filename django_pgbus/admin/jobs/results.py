@@ -20,8 +20,8 @@ from django_pgbus.admin.jobs.labels import MODELS
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.reporting.formatting import counted
 
-MAX_REASONS: Final = 10  # The most messages about unchanged jobs. The jobs with other reasons are only counted.
-MAX_NAMED_IDS: Final = 10  # in each of those messages
+MAX_REASON_MESSAGES: Final = 10
+MAX_IDS_PER_MESSAGE: Final = 10
 UNCHANGED: Final = ngettext_lazy(
     "%(number)s job was left unchanged (ID %(ids)s): %(reason)s.",
     "%(number)s jobs were left unchanged (IDs %(ids)s), each for this reason: %(reason)s.",
@@ -62,10 +62,10 @@ def _unchanged_texts(reason_by_id: Mapping[int, str]) -> Iterator[str]:
         ids_by_reason[reason].append(id)
     reasons = list(ids_by_reason)
 
-    for reason in reasons[:MAX_REASONS]:
+    for reason in reasons[:MAX_REASON_MESSAGES]:
         ids = ids_by_reason[reason]
-        named_ids = ", ".join(str(id) for id in ids[:MAX_NAMED_IDS])
-        if len(ids) > MAX_NAMED_IDS:
+        named_ids = ", ".join(str(id) for id in ids[:MAX_IDS_PER_MESSAGE])
+        if len(ids) > MAX_IDS_PER_MESSAGE:
             named_ids += ", …"
         yield UNCHANGED % {
             "count": len(ids),
@@ -73,7 +73,7 @@ def _unchanged_texts(reason_by_id: Mapping[int, str]) -> Iterator[str]:
             "ids": named_ids,
             "reason": formatting.printable(reason),
         }
-    if other_jobs := sum(len(ids_by_reason[reason]) for reason in reasons[MAX_REASONS:]):
+    if other_jobs := sum(len(ids_by_reason[reason]) for reason in reasons[MAX_REASON_MESSAGES:]):
         yield counted(MORE_UNCHANGED)(other_jobs)
 
 

@@ -49,7 +49,7 @@ FILTER_LABELS: Final[dict[str, Text]] = {
     "batch": _("Batch"),
     "event": _("Event"),
 }
-PARAMETERS: Final = {  # all that a list URL may have
+ALLOWED_PARAMETERS: Final = {
     *FILTER_LABELS,
     *("outcome", "below", "cursor", "p", "export"),
     *("o", "e", "all", "_facets", "_popup", "_to_field", "_changelist_filters"),  # Django's, which are ignored
@@ -75,8 +75,7 @@ STATE_LABELS: Final[dict[str, Text]] = {
     "skipped": _("Skipped"),
 }
 OUTCOMES: Final = tuple(state for state, place in stats.STATES.items() if place == stats.DONE)
-# The states that each name in `?state=` selects.
-STATE_GROUPS: Final[dict[str, tuple[str, ...]]] = {
+STATES_BY_QUERY_NAME: Final[dict[str, tuple[str, ...]]] = {
     ALL_STATES: tuple(stats.STATES),
     FINISHED: OUTCOMES,
     **{state: (state,) for state in stats.STATES},
@@ -184,9 +183,9 @@ class JobSearch:
         """Return the states that the search selects in the tables `places`."""
         states = []
         for name in self.values.get("state", ALL_STATES).split(","):
-            if name not in STATE_GROUPS:
+            if name not in STATES_BY_QUERY_NAME:
                 raise InvalidSearchError(gettext("There is no job state named %(name)s.") % {"name": _quoted(name)})
-            states += [state for state in STATE_GROUPS[name] if stats.STATES[state] in places]
+            states += [state for state in STATES_BY_QUERY_NAME[name] if stats.STATES[state] in places]
         return states
 
     def _time(self, name: str) -> datetime | None:

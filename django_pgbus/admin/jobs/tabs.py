@@ -17,7 +17,7 @@ from django_pgbus.jobs import stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job_status import Text
 
-QUICK_TIMEOUT_MS: Final = 2_000  # If counting the jobs takes longer, the tabs are shown without counts.
+QUICK_TIMEOUT_MS: Final = 2_000
 ALL: Final = "all"
 ERRORS: Final = "errors"
 # These filters make sense in only one state, so the link to another tab drops them.

@@ -21,7 +21,7 @@ from django.views.decorators.debug import sensitive_variables
 
 from django_pgbus.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
+from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, viewing
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.entries import ScheduleEntry
 from django_pgbus.admin.schedules.detail import detail_context
@@ -82,8 +82,8 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
         """Show or save the form that adds a schedule."""
         if not self.has_add_permission(request):
             raise PermissionDenied
-        if request.method not in METHODS:
-            return HttpResponseNotAllowed(METHODS)
+        if request.method not in FORM_METHODS:
+            return HttpResponseNotAllowed(FORM_METHODS)
         return form_view(self, request)
 
     @viewing
@@ -110,8 +110,8 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     ) -> HttpResponse:
         if not self.has_all(request, *permissions):
             raise PermissionDenied
-        if request.method not in METHODS:
-            return HttpResponseNotAllowed(METHODS)
+        if request.method not in FORM_METHODS:
+            return HttpResponseNotAllowed(FORM_METHODS)
         schedule = self.get_object(request, unquote(object_id))
         if schedule is None:
             return self.not_found(request, object_id)

@@ -21,7 +21,7 @@ from django.utils.translation import gettext_lazy as singular_lazy
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
-from django_pgbus.admin.jobs.labels import TABLES
+from django_pgbus.admin.jobs.labels import MODELS_BY_STATE
 from django_pgbus.jobs import stats
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.missed import Skip, read_skips
@@ -120,7 +120,7 @@ class JobLinks:
         state = self._states.get(id)
         if state is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
-        link = formatting.link(self._admin.link(self._request, TABLES[state], "change", id), name)
+        link = formatting.link(self._admin.link(self._request, MODELS_BY_STATE[state], "change", id), name)
         label, css_class = JOB_STATES[state]
         return format_html(
             '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', css_class, label, link

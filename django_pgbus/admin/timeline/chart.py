@@ -11,7 +11,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
 
-MIN_WIDTH: Final = 0.6  # percent of the axis, so that an instant stays visible
+MIN_BAR_PERCENT: Final = 0.6  # An instant must stay visible.
 MIN_AXIS_SECONDS: Final = 0.002  # A timeline of a single instant still needs a length to divide by.
 
 
@@ -20,13 +20,9 @@ class Row:
     """
     One row of a timeline. It is an instant if it has no `end`, and has no bar if it has no `start`.
 
-    kind: selects the colour, as it does for status labels.
-    waits: whether the time was spent waiting, which is drawn as a thin bar.
-    queued: the start of a wait that precedes `start`.
-    state, reason: a label after the text, and its tooltip.
-    current: whether this is the job whose page shows the timeline.
-    value: the template context for a step's value.
-    children: the rows that are indented below this one.
+    `timeline.html` draws the `text`, a `state` label with the `reason` as its tooltip, a step's `value`, and a bar in the
+    colour of `kind`. The bar is thin if the row `waits`, and another thin one leads up to it from `queued`. The job whose
+    page this is stands out as `current`.
     """
 
     text: Text
@@ -75,7 +71,7 @@ class Axis:
 
     def bar(self, start: datetime, end: datetime, *, waits: bool) -> dict[str, Any]:
         """Return the position and width of a bar in percent, as strings, because a template would localize floats."""
-        width = max(self._percent(end - start), MIN_WIDTH)
+        width = max(self._percent(end - start), MIN_BAR_PERCENT)
         left = min(self._percent(start - self.start), 100 - width)
         return {"x": f"{left:.2f}", "width": f"{width:.2f}", "waits": waits}
 

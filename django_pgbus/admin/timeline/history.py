@@ -83,7 +83,7 @@ def _end_of_wait(since: datetime, stored_rows: Sequence[Row], until: datetime) -
 def _known_deliveries(job: Any) -> int:
     """Return the highest delivery number that the job's failures, suspensions and last run explain."""
     failures = job.view.attempts
-    # The supervisor uses another number when it requeues the job of a crashed process.
+    # A crash takes two delivery numbers: that of the run, and one when the supervisor requeues the job.
     crashes = sum(failure.exception.endswith(".WorkerLost") for failure in failures)
     # Any step of a workflow may have suspended it, except those that are known to be a plain `step()`.
     steps = job.view.steps
@@ -149,8 +149,8 @@ def _delayed(job: Any) -> Iterator[Row]:
         return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
-        most = job_labels.attempt_limit(job, job.code)
-        text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
+        max_attempts = job_labels.attempt_limit(job, job.code)
+        text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(max_attempts)}
         detail = gettext("for attempt %(attempt)s of %(most)s") % text_values
     yield Row(start=job.due_at, text=_("Due"), detail=detail, kind="waiting")
 

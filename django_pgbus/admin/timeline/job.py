@@ -33,9 +33,9 @@ MAX_ARGUMENT_CHARACTERS: Final = 300
 
 
 class Members(NamedTuple):
-    """The part of a chain or a canvas that a job's timeline shows."""
+    """The part of a chain or a canvas that a job's timeline shows, in the order of display."""
 
-    rows: dict[int, Row]  # by job id, in the order of display
+    rows_by_job_id: dict[int, Row]
     note: str  # such as "Chain: link 2 of 5"
 
 
@@ -47,11 +47,13 @@ def job_timeline(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, 
     own_rows = list(merge(history_rows(job, steps, until), steps, key=attrgetter("start")))
 
     members = _canvas_members(page, request, job) if job.view.canvas else _chain_members(page, request, job)
-    if job.pk not in members.rows:  # Most jobs are in neither, and then there are no members.
-        return chart([*own_rows, *members.rows.values()], now, step_notes)
+    if job.pk not in members.rows_by_job_id:  # Most jobs are in neither, and then there are no members.
+        return chart([*own_rows, *members.rows_by_job_id.values()], now, step_notes)
     # The job's own rows go below its row among the members, and make that row's link and summary unnecessary.
-    members.rows[job.pk] = replace(members.rows[job.pk], current=True, url="", detail="", children=own_rows)
-    return chart(list(members.rows.values()), now, [members.note, *step_notes])
+    members.rows_by_job_id[job.pk] = replace(
+        members.rows_by_job_id[job.pk], current=True, url="", detail="", children=own_rows
+    )
+    return chart(list(members.rows_by_job_id.values()), now, [members.note, *step_notes])
 
 
 def _ended_at(job: Any) -> datetime | None:

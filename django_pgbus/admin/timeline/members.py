@@ -75,18 +75,18 @@ def _attempts_text(job: ListedJob) -> str:
 
 
 def batch_rows(
-    page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], most: int, situation: SystemSnapshot
+    page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], per_state: int, situation: SystemSnapshot
 ) -> dict[int, list[Row]]:
-    """Return, by batch, rows for its first `most` dead, unfinished and finished members, and a link to any others."""
-    # Each batch has up to three groups of (batch id, job ids). The extra id tells whether a group has more members.
-    groups = batch_stats.first_members(batches, most + 1) if batches else []
-    listed_ids = [id for _batch, ids in groups for id in ids[:most]]
+    """Return, by batch, rows for its first dead, unfinished and finished members, and a link to any others."""
+    # A group is (batch id, job ids), and a batch has up to three. The extra id tells whether a group has more members.
+    groups = batch_stats.first_members(batches, per_state + 1) if batches else []
+    listed_ids = [id for _batch, ids in groups for id in ids[:per_state]]
     rows_by_job = job_rows(page, request, listed_ids, situation)
 
     rows_by_batch: dict[int, list[Row]] = {batch: [] for batch in batches}
     for batch, ids in groups:
         rows_by_batch[batch] += [rows_by_job[id] for id in ids if id in rows_by_job]
-        if len(ids) > most:
+        if len(ids) > per_state:
             members_url = page.link(request, Message, batch=batch, state=ALL_STATES)
             rows_by_batch[batch].append(Row(text=gettext("and more"), url=members_url))
     return rows_by_batch

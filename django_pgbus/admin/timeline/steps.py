@@ -33,9 +33,10 @@ from django_pgbus.reporting.job_status import StatusKind, Text
 from django_pgbus.workflows.patience import UNFINISHED_STEP
 from django_pgbus.workflows.stats import WAITING_KINDS, StepGroup
 
-MAX_CHILDREN: Final = 10  # dead, unfinished and finished children each, shared among the gathers of a page
-STEP_PARAMETER: Final = "step"  # the number of the first step to list
-MAX_INLINE_CHARACTERS: Final = 50  # A longer value is collapsed.
+# A page lists this many dead children, and as many unfinished and finished ones. Its gathers share that number.
+MAX_CHILDREN: Final = 10
+STEP_PARAMETER: Final = "step"
+MAX_INLINE_CHARACTERS: Final = 50
 STEP_STATES: Final[dict[str, tuple[StatusKind, Text]]] = {
     "done": (StatusKind.READY, pgettext_lazy("state of a workflow step", "done")),
     "waiting": (StatusKind.WAITING, pgettext_lazy("state of a workflow step", "waiting")),
@@ -59,7 +60,7 @@ def step_rows(page: PgbusAdmin, request: HttpRequest, job: Any, until: datetime)
     if not step_page.steps:
         return [], []
     children_by_batch = _children_rows(page, request, job, step_page.steps)
-    groups: list[StepGroup] = job.view.step_groups(until)  # of the steps on other pages
+    groups: list[StepGroup] = job.view.step_groups(until)
 
     rows_by_number = {group.first: _group_row(group) for group in groups}
     for step in step_page.steps:
