@@ -172,17 +172,17 @@ def _failed(
     """Report a receiver's error and return it."""
     name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
     _cut_context(error, senders_error)
-    masked_error = error
+    reported_error = error
     try:
-        masked_error = _masked(error, named)
+        reported_error = _masked(error, named)
         # `loop_failed` reports a SystemExit, except that of its own receivers, which would repeat without end.
         if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
-            loop_failed.send_robust(sender=None, part=RECEIVER, exception=masked_error)
+            loop_failed.send_robust(sender=None, part=RECEIVER, exception=reported_error)
         else:
             for report in on_receiver_error:
-                report(name, masked_error)
+                report(name, reported_error)
     except (Exception, SystemExit) as second_error:
-        write_to_stderr(f"The signal receiver {name} failed.", masked_error)
+        write_to_stderr(f"The signal receiver {name} failed.", reported_error)
         write_to_stderr("That error could not be logged.", second_error)
     return error
 
