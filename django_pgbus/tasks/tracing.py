@@ -35,7 +35,7 @@ class Sending:
 
     operation: str
     destination: str  # the queue or topic; empty if there are several
-    task: str = ""  # a dotted path
+    task: str = ""  # the task's dotted path
     count: int = 1
     headers: dict[str, str] = field(default_factory=dict)
     id: str = ""  # the id of the job or event, set after a single one was stored
@@ -52,14 +52,14 @@ class Running:
     """
 
     task: str  # the function's dotted path
-    queue: str = ""
+    queue: str = ""  # the job's queue
     topic: str = ""  # the event's topic, or the stream's name
     group: str = ""  # the consumer group, for a stream handler
     message: str = ""  # the event's id, or else the job's
     id: int = 0  # the job's id
-    attempt: int = 1
-    delivery: int = 1  # It increases with every claim.
-    batch: int | None = None
+    attempt: int = 1  # the number of this attempt, starting at 1
+    delivery: int = 1  # the job's delivery number, which increases with every claim
+    batch: int | None = None  # the id of the job's batch, if it has one
     waited: float | None = None  # seconds from becoming ready to the start of the run
     count: int = 1  # the number of entries, for a stream handler
     headers: Mapping[str, str] = field(default_factory=dict)

@@ -45,7 +45,7 @@ MAX_REASONS: Final = 50
 
 
 class Status(StrEnum):
-    """The one-word summary of a health report."""
+    """The overall health status."""
 
     OK = "OK"
     DEGRADED = "DEGRADED"
