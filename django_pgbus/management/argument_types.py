@@ -45,7 +45,7 @@ def count(text: str) -> int:
 
 
 def concurrency(text: str) -> int | None:
-    """Parse a positive integer or "auto". As in Celery, 0 or nothing leaves the choice to the settings."""
+    """Parse a positive integer or "auto". As in Celery, "0" and "" leave the choice to the settings, so return None."""
     if text.strip().lower() == "auto":
         return usable_cpus()
     return None if text in {"", "0"} else count(text)

@@ -3,6 +3,9 @@ The options of `celery worker` that `runworker` translates, ignores or refuses. 
 
 A second parser reads them from what the command's own parser has left. In one parser, `--max-memory-per-child` would make
 an abbreviation such as `--max-mem` ambiguous.
+
+An option's *spellings* are its names in one string, such as "-q --quiet". `celery_values` is what the second parser has
+read: a translated option under the name that `runworker` reads, and any other under its spellings.
 """
 
 from __future__ import annotations
@@ -132,7 +135,8 @@ def _problems(options: Namespace, celery_values: dict[str, Any]) -> list[str]:
     for spellings, advice in ADVICE_BY_REFUSED_OPTION.items():
         if spellings in celery_values:
             problems.append(f"{_label(spellings)} is not supported. {advice}")
-    # Both commands have --events. For Celery it means to send monitoring events.
+    # Both commands have --events. Celery's sends monitoring events, but ours runs only event handlers unless queues are
+    # named too (`equal_queues` is -Q). A command line copied from Celery would then run no tasks.
     if options.is_from_celery and options.events and not (options.queues or options.equal_queues):
         problems.append(
             "--events would run event handlers and no tasks. Use -E for Celery's option, or --queues '@*' for handlers."
@@ -147,6 +151,7 @@ def log_differences(options: dict[str, Any]) -> None:
     ignored = options.get("ignored")
     if ignored:
         logger.warning("Ignored options of `celery worker` that have no effect here: %s.", ", ".join(ignored))
+    # Celery reads "a,b" as queues that take turns, and "a:5" as a name. Here they mean a before b, and 5 threads.
     if options.get("is_from_celery") and re.search("[,:]", options["queues"] or ""):
         logger.warning(
             "Unlike in `celery worker`, --queues empties each queue before the next, and ':' starts a thread count. "
@@ -189,7 +194,9 @@ def _node_name(text: str) -> str:
     except KeyError:
         raise ArgumentTypeError(f"Expected only the placeholders %h, %n and %d, got {text!r}.") from None
 
-    if len(name) > MAX_NAME_LENGTH:  # A pod's name alone can be this long. Celery still sees the default prefix.
+    # A Kubernetes host name alone can fill the limit. Dropping "celery@" loses nothing, because Celery is still given
+    # the name with that default prefix.
+    if len(name) > MAX_NAME_LENGTH:
         name = name.removeprefix("celery@")
     if len(name) > MAX_NAME_LENGTH or not name.isprintable():
         raise ArgumentTypeError(

@@ -89,6 +89,7 @@ def probe(state: State | None) -> State:
 
 
 def _win_election(candidate_id: uuid.UUID) -> bool:
+    """Become or remain the sender for `LEADER_TERM`, and return False if another process is the sender."""
     with transaction.atomic(using=database()), bounded():
         return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=candidate_id, term=LEADER_TERM) is not None
 
@@ -103,7 +104,9 @@ def _send(families: Sequence[Family], state: State) -> State:
     totals = {Series(metric, labels): total for metric, samples in counters.items() for labels, total in samples}
     previous_totals = state.totals or {}
 
-    # A scrape leaves out series if there are too many. One that appears then may be old, so no counter is fully read.
+    # Normally a series that appears for the first time is new, so its whole value is an increase. But a scrape omits
+    # series if there are too many, and then one that appears may be old. Sending its whole value would show a false
+    # spike. So after omissions, no counter counts as `fully_read`.
     if any(left_out for _labels, left_out in gauges[LEFT_OUT]):
         increases = _increases(totals, previous_totals, fully_read=frozenset())
         fully_read: frozenset[Metric] = frozenset()
@@ -118,6 +121,7 @@ def _send(families: Sequence[Family], state: State) -> State:
         set_gauge(gauge.name, gauge.value, gauge.tags)
     for (metric, labels), increase in increases.items():
         increment_counter(metric.name.removesuffix("_total"), increase, _tags(metric, labels))
+    # A rate needs a previous run of this sender to compare with.
     if state.totals is not None:
         seconds = max(1.0, now - state.sent_at)
         set_gauge("pgbus_throughput_rate", _finished_runs(increases) / seconds, {})
@@ -135,7 +139,11 @@ def _samples(families: Sequence[Family], kind: MetricKind) -> Samples:
 def _increases(
     totals: Mapping[Series, float], previous_totals: Mapping[Series, float], fully_read: frozenset[Metric]
 ) -> dict[Series, float]:
-    """Return the series that have risen since the previous run, each with its increase."""
+    """
+    Return the series that have risen since the previous run, each with its increase.
+
+    `fully_read` has the counters of which an earlier run saw every series. Their new series have started from 0.
+    """
     increases = {}
     for series, total in totals.items():
         if series not in previous_totals and series.metric not in fully_read:

@@ -16,8 +16,9 @@ from django_pgbus.postgres.shared_reads import read_once
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, MAX_QUEUES, Count
 
-# Schedules and rate limits count this many seconds early. A new worker is then running before `missed="skip"` drops a
-# slot, and a worker is not stopped between two starts of a rate limit.
+# Work of schedules and rate limits counts as demand this many seconds before it is due. A worker then has time to start
+# before a schedule with `missed="skip"` drops its slot. Nor is a worker stopped during the short wait between two jobs
+# of a rate limit.
 AHEAD_SECONDS: Final = 60.0
 MAX_KEYS: Final = 1_000  # for each kind of wait: rate limits, concurrency limits, uniqueness keys, breakers
 ROW_BUDGET: Final = 10_000  # parked jobs, divided among the keys of one kind
@@ -45,7 +46,9 @@ def measure() -> Demand:
     unpaused_queues = [queue for queue in queues if not queue.paused]
     paused_names = {queue.name for queue in queues if queue.paused}
 
-    # A job that was enqueued for later is delayed or, if it has a limit, may be parked until it is due.
+    # A job that was enqueued for later is delayed or, if it has a limit, may be parked until it is due. This statement
+    # counts the due parked jobs of up to `most` queues, and the due schedules, each up to `limit`. The loop adds the
+    # due delayed jobs.
     due_counts = sql.DUE.row(ahead=AHEAD_SECONDS, most=MAX_QUEUES, limit=MAX_COUNT)
     due_jobs = Count.capped(due_counts.parked)
     for name, delays in read_once(queue_stats.delays).items():
@@ -62,9 +65,14 @@ def measure() -> Demand:
 
 
 def _startable() -> Count:
-    """Count the parked jobs that a worker could start. Of a key that is not a rate limit, one job counts."""
+    """
+    Count the parked jobs that a worker could start.
+
+    A rate limit key counts with as many jobs as it will soon let start. Any other key counts as one job if it is free.
+    """
     total = Count(0)
     # There is one row for each kind of wait, with the number of `keys` that were read and the `number` of jobs.
+    # `after=""` starts at the first key. The one key beyond `MAX_KEYS` shows whether there are more.
     for row in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
         if row.keys > MAX_KEYS:
             # A key that was not read may have a job that can start, so keep one worker.

@@ -3,6 +3,9 @@ Collect all metrics in a form that does not depend on a monitoring system.
 
 The metrics and their help texts are defined in `engine_metrics.py` and in each feature's `metrics` module, in groups called
 sections. If a section cannot be read, its metrics are omitted and `pgbus_scrape_section_up` is 0 for it.
+
+A *scrape* is one reading of all sections. A `Family` is a metric with its samples. `Readings.set()` records one sample,
+given the metric, the value and the label values.
 """
 
 from __future__ import annotations
@@ -69,6 +72,7 @@ def scrape() -> list[Family]:
     for section_families in families_by_section.values():
         families += section_families
     for section in SECTIONS:
+        # A section whose feature the project does not use is not read, but its metrics are still declared.
         if section not in configured_sections:
             families += _without_samples(section.metrics)
     return families
@@ -100,6 +104,7 @@ def _read_section(section: Section, snapshot: ScrapeSnapshot, scrape_readings: R
     scrape_readings.set(SECTION_UP, 1, section.name)
     scrape_readings.set(SECTION_SECONDS, time.perf_counter() - started_at, section.name)
     scrape_readings.set(LEFT_OUT, readings.left_out, section.name)
+    # Some queries stop counting at a limit. Report how many samples of each metric have reached it.
     for metric_name, capped_samples in readings.lower_bounds.items():
         scrape_readings.set(LOWER_BOUNDS, capped_samples, metric_name)
     return readings.families()

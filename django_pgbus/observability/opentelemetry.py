@@ -165,6 +165,7 @@ def _run_attributes(running: Running) -> dict[str, Any]:
     }
     if running.queue:  # A call of a stream handler is no job, so it has neither a queue nor an id.
         attributes |= {"pgbus.queue": running.queue, "pgbus.id": running.id}
+    # This is the event's id, or else the job's.
     if running.message:
         attributes["messaging.message.id"] = running.message
     if running.group:

@@ -61,10 +61,14 @@ def open_snapshot() -> Iterator[ScrapeSnapshot]:
     If the caller already has a transaction open, only the time limits apply; its isolation level is left unchanged.
     """
     connection = connections[database()]
+    # PostgreSQL cannot change the isolation level of a transaction that has already run a query.
     is_outermost = not connection.in_atomic_block and connection.get_autocommit()
+    # Inside a worker, `bounded()` has the server end this transaction if it is left idle.
     with transaction.atomic(using=database()), bounded():
         if is_outermost:
+            # `count()` only executes these two statements. They set the isolation level and turn off JIT compilation.
             ONE_SNAPSHOT.count()
             NO_JIT.count()
+        # A caller's transaction goes on after the block, so it must get its own timeout back.
         with time_limited(STATEMENT_TIMEOUT_MS, restore=not is_outermost):
             yield ScrapeSnapshot()

@@ -16,7 +16,8 @@ from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.formatting import align_right
 from django_pgbus.reprs import first_few
 
-# Named by its path, because it imports Celery, and `features.py` does not find an app that is not installed yet.
+# This is imported only when the command runs, because it imports Celery. The usual lookup through `features.py` would
+# not find it, since the project may not have added pgbus's Celery app to INSTALLED_APPS yet.
 REPORT_FUNCTION: Final = "django_pgbus.contrib.celery.readiness.report"
 MAX_NAMES_PER_FINDING: Final = 20
 

@@ -118,6 +118,7 @@ def _json_value(value: Any) -> Any:
     match value:
         case datetime():
             return aware(value).astimezone(UTC).isoformat()
+        # `more` is true if counting stopped at a limit, so that `number` is only a lower bound.
         case Count():
             return {"number": value.number, "more": value.more}
         case UUID():
@@ -132,7 +133,7 @@ def reporting_progress(
     """
     Yield a function to call with the number of jobs in each committed batch.
 
-    If the block is cut short, as by Ctrl-C, say how far it got.
+    If the block is cut short, as by Ctrl-C, say how far it got. `note_if_stopped` returns a text to print instead.
     """
     done = 0
 

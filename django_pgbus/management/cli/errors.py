@@ -1,4 +1,10 @@
-"""`pgbus errors`: the failed jobs and stream entries, grouped by task, exception and failing line."""
+"""
+`pgbus errors`: the failed jobs and stream entries, grouped by task, exception and failing line.
+
+Each such *error group* is listed once. Open circuit breakers are listed too, because the jobs that they park belong to
+no group. Reading stops at a `deadline` on the monotonic clock, and a *cursor* lets the next call continue with older
+jobs.
+"""
 
 from __future__ import annotations
 
@@ -52,11 +58,13 @@ def _run(terminal: Terminal, options: Options) -> None:
 
 
 def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadline: float) -> None:
+    """List the error groups of stream entries, for --stream or for a --group that names such a group."""
+    # An entry that waits for a retry can be selected as "retrying" or, like a job, as "delayed".
     states = read_states(options, (*STATES, "retrying")) or STATES
     filter = dead_entries.entry_filter(options, states)
     groups, is_complete = entry_groups(filter, stream_or_group(options), deadline=deadline)
     document = {
-        # Scripts get the fields about jobs too.
+        # The fields about jobs are empty, but present, so that scripts always get the same fields.
         "breakers": [],
         "groups": [],
         "scanned": 0,
@@ -77,7 +85,7 @@ def _list_jobs_and_entries(terminal: Terminal, options: Options, limit: int, dea
     stream_groups: Sequence[EntryGroup] = []
     are_streams_complete = True
     if not options["cursor"]:  # A cursor continues only the jobs. The first call has listed the streams.
-        stream_groups, are_streams_complete = entry_groups(filter, "", deadline=deadline)
+        stream_groups, are_streams_complete = entry_groups(filter, stream="", deadline=deadline)
 
     stream_documents = [dead_entries.group_document(group) for group in stream_groups[:limit]]
     document = {

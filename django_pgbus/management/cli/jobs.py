@@ -1,4 +1,10 @@
-"""`pgbus jobs`: list and search jobs in every state."""
+"""
+`pgbus jobs`: list and search jobs in every state.
+
+A search reads pages of jobs until it has enough matches or time runs out. A *cursor* marks where it stopped, so that
+the next call can continue. A `SystemSnapshot` holds what a job's status depends on besides its row, such as the workers
+and the paused queues.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +82,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
 
     scan = _scan(terminal, filter, cursor=cursor, limit=limit, deadline=deadline, soonest=soonest)
-    # A job's status also depends on things outside its row, such as whether its queue is paused.
+    # `with_waits()` adds what these jobs wait for, such as a workflow step or a stopped key.
     snapshot = job_status.read_snapshot().with_waits(scan.matching_jobs)
     document = {
         "jobs": list(_job_documents(scan.matching_jobs, snapshot)),
@@ -124,6 +130,7 @@ def _scan(terminal: Terminal, filter: JobFilter, *, cursor: str, limit: int, dea
 
 
 def _explain_end_of_scan(terminal: Terminal, scan: _Scan, filter: JobFilter) -> None:
+    """Say why the list may be incomplete or is empty. A scan has a cursor only if unread jobs remain."""
     if scan.cursor and scan.has_reached_limit:
         terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={scan.cursor}")
     elif scan.cursor:

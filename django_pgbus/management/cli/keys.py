@@ -3,6 +3,9 @@
 
 A key that contains a sensitive argument is shown masked. Its *reference*, "masked:...", is the key in encrypted form, and
 names it without revealing the value.
+
+A key is *in use* if `pgbus locks` lists it. The commands run the admin's actions, which take a *query* in place of a
+request. An action's `find()` returns the object that the query names, or None, and its `ask()` describes the change.
 """
 
 from __future__ import annotations
@@ -63,11 +66,17 @@ def _read_reference(options: Options) -> str:
 
 
 def _reference_to(key_or_reference: str) -> str:
-    """Return a key in encrypted form, even if it is not sensitive. A search by its value would miss one that is."""
+    """
+    Return the encrypted reference to a key, even if the key is not sensitive.
+
+    A search never finds a sensitive key by its value, but it finds any key by its reference.
+    """
     key = secret_keys.resolve(key_or_reference)
+    # The database has only the hash of such a long key.
     if len(key.encode()) > MAX_KEY_BYTES:
         key = stored(key)
-    return secret_keys.reference(key, MASK)
+    # `reference()` encrypts only a key whose display name contains the mask, so pass the mask as that name.
+    return secret_keys.reference(key, name=MASK)
 
 
 def _add_release_arguments(parser: ArgumentParser) -> None:
@@ -84,7 +93,11 @@ def _add_release_arguments(parser: ArgumentParser) -> None:
 
 
 def _choose_release(options: Options) -> tuple[Action, dict[str, str]]:
-    """Return the action that `pgbus release` stands for with these options, and its query."""
+    """
+    Return the action that `pgbus release` stands for with these options, and its query.
+
+    RELEASE frees the slots of a concurrency key, and DISCARD_LOCK frees a uniqueness key.
+    """
     reference = _read_reference(options)
     kind = options["kind"]
     if options["discard_parked"]:
@@ -100,7 +113,8 @@ def _choose_release(options: Options) -> tuple[Action, dict[str, str]]:
             return actions.RELEASE, {"key": reference}
         if actions.RELEASE.find({"key": reference}):
             raise UsageError("A concurrency key and a uniqueness key have this name. Choose one with --kind.")
-    # The action frees the key only if this job or batch still holds it. Without a holder, it refuses the id "None".
+    # Pass the id of the job or batch that holds the key, so that the action does not free it once another has taken it.
+    # If nothing holds the key, the action gets the text "None" and refuses.
     holder_id = uniqueness_key.message if uniqueness_key else None
     return actions.DISCARD_LOCK, {"key": reference, "job": str(holder_id)}
 
@@ -131,6 +145,7 @@ def _add_limit_arguments(parser: ArgumentParser) -> None:
 
 def _set_limit(terminal: Terminal, options: Options) -> None:
     text = str(options["to"]).strip().lower()
+    # `CHOICES` turns "pause" into 0, and "restore" into None, which removes the override.
     limit = actions.CHOICES[text] if text in actions.CHOICES else parse_integer(text, "LIMIT", 0, MAX_TO)
     has_period = options["per"] is not None
     needs_period = options["kind"] == "rate" and bool(limit)
@@ -146,6 +161,7 @@ def pause_key(terminal: Terminal, options: Options) -> None:
     """Run `pgbus pause --key`, which sets the key's concurrency or rate limit to 0."""
     reference = _read_reference(options)
     kinds = [kind for kind in ("concurrency", "rate") if key_names.limited_key(kind, reference)]
+    # --force accepts a key that is not in use, but then nothing tells which kind of limit to set.
     is_forced_and_unused = options["force"] and not kinds
     if len(kinds) > 1 or is_forced_and_unused:
         raise UsageError(

@@ -1,7 +1,7 @@
 """
 Declare and check the options that several subcommands share.
 
-Values are checked here and not by argparse, because `call_command()` passes keyword arguments around the parser.
+Values are checked here and not by argparse, because keyword arguments of `call_command()` bypass the parser.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def add_scan_options(parser: ArgumentParser) -> None:
 
 
 def read_deadline(options: Options) -> float:
-    """Return the `time.monotonic()` at which --timeout ends. A scan always takes its first step."""
+    """Return the `time.monotonic()` at which --timeout ends. Even with 0, a scan reads its first page."""
     return time.monotonic() + parse_integer(options["timeout"], "--timeout", 0, MAX_SCAN_SECONDS)
 
 
@@ -90,7 +90,11 @@ def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
 
 
 def spelling_hint(filter: JobFilter) -> str:
-    """Return the nearest names for a filter that matched nothing, or else what --task accepts, or "" if neither helps."""
+    """
+    Return a hint for a filter that matched nothing, or "" if there is none.
+
+    The hint suggests similar names. Failing that, it explains --task if that was given a name without its module.
+    """
     _corrected_filter, hint = inputs.corrected(filter)
     if hint:
         return hint

@@ -37,6 +37,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         # The one extra shows whether there are more.
         matches = stats.newest(name=search_text, limit=MAX_SCHEDULES_READ + 1)
     schedules = sorted(matches[:MAX_SCHEDULES_READ], key=_next_to_run_first)[:limit]
+    # Recent runs are listed only for a schedule that was asked for by name.
     runs = schedules[0].runs if name else []
 
     job_ids = [run.job_id for run in runs]

@@ -1,4 +1,9 @@
-"""`pgbus status`: the overall health, the job counts of each queue, and the consumer groups that are behind."""
+"""
+`pgbus status`: the overall health, the job counts of each queue, and the consumer groups that are behind.
+
+A `Count` stops at a limit. Its `more` is then true, and its `number` is a lower bound. A consumer group is *behind* if
+it has entries to handle, and *followed* if a running worker serves it.
+"""
 
 from __future__ import annotations
 
@@ -104,7 +109,8 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
         notes += retry_notes()
     notes += report.notes
 
-    # The database may refuse these two reads, as for a missing privilege. The rest of the status is still shown.
+    # `or_empty()` returns {} if the database refuses a read, as for a missing privilege, so that the rest of the status
+    # is still shown. `paces` reads how fast each queue has recently finished jobs.
     queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, or_empty(paces))]
     group_fields = or_empty(lambda: _fields_of_groups_behind(workers)) or {"groups": None, "more_groups": False}
     return {
@@ -130,6 +136,7 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
 
 
 def _fields_of_groups_behind(workers: Sequence[WorkerStats]) -> Document:
+    """Return the JSON fields "groups" and "more_groups", which is true if some streams or groups were not read."""
     streams = stream_stats.with_work(stream_stats.MAX_STREAMS + 1)  # The one extra shows whether there are more.
     has_more_streams = len(streams) > stream_stats.MAX_STREAMS
     streams = streams[: stream_stats.MAX_STREAMS]

@@ -61,8 +61,9 @@ class Command(BaseCommand):
     def _declare(self) -> None:
         """Store the code's subscriptions, as `migrate` does."""
         handlers.autodiscover()
-        # Record this code as the newest release too, or running workers would restore the subscriptions of theirs. A
-        # release lists all that the code declares, so the modules of tasks, streams and schedules are imported first.
+        # Running workers restore the subscriptions of the newest release of the project's code, which would undo this
+        # command. So record this code as the newest release first. A release lists everything that the code declares,
+        # so import the modules with tasks, streams and schedules too (`DISCOVERED`).
         handlers.autodiscover(own.DISCOVERED, send_signal=False)
         own.store_for_migrate(all_kinds())
         count = subscriptions.declare_for_migrate()
@@ -75,6 +76,7 @@ class Command(BaseCommand):
             raise CommandError(f"{handler} is not subscribed{to_pattern}.")
         for removed_pattern in removed_patterns:
             self.stdout.write(f"{handler} unbound from {removed_pattern}")
+        # `unknown()` returns those of the given handlers that this code does not have.
         if handler not in subscriptions.unknown([handler]):
             self.stdout.write(
                 "The handler is still in the code, so the next worker start or migrate will subscribe it again."

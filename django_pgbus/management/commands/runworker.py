@@ -40,7 +40,12 @@ class Command(BaseCommand):
     from_command_line = False
 
     def run_from_argv(self, argv: list[str]) -> None:
-        """Run the command, except in a worker process that is rerunning `manage.py` only to set up Django."""
+        """
+        Run the command from a shell.
+
+        A new worker process may run `manage.py` again, only to set up Django as that script does. In such a process,
+        `leave_entry_point()` raises an exception to end the script here, so that it does not start another supervisor.
+        """
         leave_entry_point()
         self.from_command_line = argv[1:2] == sys.argv[1:2]  # False if a program has passed an `argv` of its own.
         super().run_from_argv(argv)
@@ -50,7 +55,8 @@ class Command(BaseCommand):
         if not IS_POSIX:
             raise CommandError("Workers need Linux or macOS, so on Windows run this command in WSL or a container.")
         if options["reload"] and not reloading.is_child():
-            # This process only restarts a child. The child runs the checks, and is restarted once an error is corrected.
+            # With --reload, this process only watches the code and restarts a child, which is the real worker. Leave
+            # the checks to the child. If they failed here, nothing would be left to restart it once the error is fixed.
             options["skip_checks"] = True
         with as_worker():
             return super().execute(*args, **options)
@@ -238,5 +244,6 @@ def _plan_from(options: dict[str, Any], log_level: int) -> WorkerPlan:
         child_max_jobs=options.get("child_max_jobs"),
         child_max_memory=options.get("child_max_memory"),
         log_level=log_level,
+        # Only an explicit -l also sets the level of the loggers that Celery sets up.
         given_log_level=options.get("loglevel"),
     )

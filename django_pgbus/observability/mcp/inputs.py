@@ -60,7 +60,11 @@ def before_of(before: Any) -> int:
 
 
 def parsed(parse: Callable[[str], T], argument: str, refusal: str) -> T:
-    """Return what `parse` makes of an argument, or raise `Refused`. Its own error would repeat the client's value."""
+    """
+    Return `parse(argument)`, or raise `Refused` with the text `refusal`.
+
+    The parser's own message is dropped, because it may quote the client's value, which an MCP error never does.
+    """
     try:
         return parse(argument)
     except ValueError:

@@ -104,8 +104,9 @@ def _describe_database_error(tool: Tool, error: DatabaseError) -> str:
             f"The query took longer than {STATEMENT_TIMEOUT_MS / 1000:g} seconds and was cancelled. "
             "Narrow the request, or try again."
         )
-    # Elsewhere, a refused write counts as a lost connection, because the server has become a standby. Here it means that
-    # a tool tried to write in its read-only transaction.
+    # `is_connection_loss()` is also true for a refused write, which normally means that the server has become a
+    # standby. Here it means that a tool tried to write in its read-only transaction. That is a bug, and is logged
+    # below.
     if sqlstate(error) != READ_ONLY_SQLSTATE and is_connection_loss(error):
         return "The database cannot be reached."
     if sqlstate(error) in MISSING_SCHEMA_SQLSTATES:

@@ -67,7 +67,8 @@ def _page(before: int, limit: int) -> Batches:
 
 
 def _one_batch(id: int) -> BatchInfo:
-    # If the batch exists, it is the newest one before the next id.
+    # Reuse the query for a page: ask for the one batch with the highest id up to `id`. If this batch does not exist,
+    # that is an older one, which the next line ignores.
     summaries = stats.newest(before=min(id + 1, inputs.MAX_ID), most=1)
     progress = stats.progress_by_id(batch.id for batch in summaries if batch.id == id)
     if id not in progress:

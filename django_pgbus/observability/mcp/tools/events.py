@@ -1,4 +1,9 @@
-"""The MCP tools for the event bus: the jobs that deliver events, subscriptions, and topics without a handler."""
+"""
+The MCP tools for the event bus: the jobs that deliver events, subscriptions, and topics without a handler.
+
+A *copy* is the job that delivers an event to one handler. An *unrouted* topic was published while no handler was
+subscribed. A `SystemSnapshot` holds what a job's status depends on besides its row, such as the workers.
+"""
 
 from __future__ import annotations
 
@@ -163,6 +168,7 @@ def pgbus_event(
         )
     snapshot = job_status.read_snapshot()
     show_payload = payloads.may_show(include_payload)
+    # The event, with every value masked that any of its handlers declares sensitive.
     published = published_event(copies)
     return EventInfo(
         event_id=event_id,

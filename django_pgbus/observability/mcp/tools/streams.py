@@ -1,4 +1,10 @@
-"""The MCP tools that describe streams, the lag of their consumer groups, and what blocks each group."""
+"""
+The MCP tools that describe streams, the lag of their consumer groups, and what blocks each group.
+
+*Masking* hides the values that a stream's handlers declare sensitive, and always applies. *Redacting* hides a whole
+payload, unless the caller asks for it and the server allows it. A *pin* is a consumer group that keeps expired entries
+from being deleted, because it has not handled them.
+"""
 
 from __future__ import annotations
 
@@ -174,6 +180,7 @@ def pgbus_stream(
     snapshot = job_status.read_snapshot()
     groups_by_id = {group.id: group for group in stream.groups}
     show_payload = payloads.may_show(include_payload)
+    # This is "" unless the payloads must be masked entirely, as when a handler cannot be imported.
     hidden_because = why_hidden(stream)
     return StreamDetails(
         stream=_stream(stream, snapshot),
@@ -262,13 +269,15 @@ def _failed_entry(
     """
     sensitive_names = sensitive_keys(stream.name)
     stored_payload = None
-    # Reading the payload takes the entry's details. There are none if it has been deleted since it was listed.
-    details = stats.failed(stream.id, [failed.id], 1) if show_payload else []
+    # `failed` is only a summary, and the payload is read through the entry's full row. That row is missing if the entry
+    # has been deleted since it was listed.
+    details = stats.failed(stream.id, [failed.id], limit=1) if show_payload else []
     if details:
         failed = details[0]
         stored_payload = stats.content(stream.id, details[0]).payload
     elif failed.key and sensitive_names and stream.has_log:
-        # The key is shown even without the payload, and may contain one of the payload's sensitive values.
+        # The entry's key is shown even if the payload is not, and may contain one of the payload's sensitive values.
+        # Read the payload from the stream's table (its log), only to learn which values to mask in the key.
         stored_payload = stats.payloads(stream.id, [failed.id], MAX_PREVIEWED_BYTES).get(failed.id)
     consumer = consumer_of(stream.name, group.name, group.handler)
     failed, masked_payload = masked_entry(failed, consumer, stored_payload, sensitive_names)
