@@ -1,4 +1,9 @@
-"""The brokers page: relays, the shards of remote jobs, and inboxes. It reads only the database."""
+"""
+The brokers page: relays, the shards of remote jobs, and inboxes. It reads only the database.
+
+A `kind` selects a colour: "lost" is red and "waiting" amber. If a table has a "most", the template says that only so many
+rows are listed. `link()` returns the URL of another admin page, or "" if the user may not view it.
+"""
 
 from __future__ import annotations
 
@@ -66,6 +71,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             "name": relay_stats.name,
             "broker": relay_stats.relay.broker,
             "destination": _destination(relay_stats.relay),
+            # A relay that is not stored yet has no group whose entries could be counted, so show its lag in positions.
             "unhandled": formatting.count(group.unhandled) if group else formatting.number(relay_stats.lag),
         }
         if stream is None or group is None:
@@ -75,8 +81,8 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         return {
             **row,
             "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
-            "standing": stream_labels.standing(stream, group, snapshot.workers),
-            "holds": list(stream_labels.holds(group, snapshot)),
+            "standing": stream_labels.standing(stream, group, snapshot.workers),  # the status label
+            "holds": list(stream_labels.holds(group, snapshot)),  # sentences on what keeps the group from advancing
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",
             "many_dead": group.dead.number,  # selects the plural form
@@ -84,8 +90,10 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
 
 
 def _destination(relay: Relay) -> str:
+    """Return where a relay sends its entries: to another database (`to`), or to a subject in the broker."""
     if relay.to:
         return relay.to
+    # Only the relay of remote jobs has neither, because each job names its own destination.
     if relay.subject is None:
         return gettext("remote jobs, by shard")
     if isinstance(relay.subject, str):
@@ -118,6 +126,7 @@ def _inbox_row(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
         "kind": kind,
         "state": state,
         "details": list(_inbox_details(inbox)),
+        # The broker has deleted messages before the inbox read them: at most `dropped`, or an unknown number if `lost`.
         "dropped": dropped_text(inbox) if inbox.dropped or inbox.lost else "",
         "pending": formatting.EMPTY_VALUE if inbox.pending is None else formatting.number(inbox.pending),
         "accepted": formatting.number(inbox.accepted),
@@ -125,6 +134,7 @@ def _inbox_row(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
         "rejected": formatting.number(inbox.rejected),
         "dead": formatting.number(inbox.dead_lettered),
         "dead_url": dead_url if inbox.dead_lettered else "",
+        # What the inbox accepts from other databases, in three columns.
         "allowed": [
             [path_html(task) for task in config.tasks],
             [formatting.printable(topic) for topic in config.topics],

@@ -85,7 +85,11 @@ def lines(times: Sequence[datetime], all_series: Sequence[Series], format_time: 
 
 
 def _line_path(values: Sequence[float | None], axis_max: float, column_width: float) -> str:
-    """Draw each value as a horizontal step, so that one between two gaps is visible too."""
+    """
+    Return the SVG path of a line, which has a gap for each None.
+
+    Each value is a horizontal step as wide as its column. As a mere point, a value between two gaps would be invisible.
+    """
     path = ""
     follows_gap = True
     for index, value in enumerate(values):
@@ -125,6 +129,7 @@ def _chart(
         "shapes": [{"kind": series.kind, "path": path} for series, path in zip(all_series, paths, strict=True)],
         "scale": [format_value(axis_max), format_value(axis_max / 2), "0"],
         "times": _time_labels(times, format_time),
+        # Each tooltip belongs to an invisible rectangle over one column. "wide" is the width of those rectangles.
         "hints": tooltips,
         "wide": _coordinate(column_width),
         "rows": table_rows,

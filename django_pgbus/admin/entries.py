@@ -4,6 +4,9 @@ The routes and permissions of each page, which is all that the URLconf and the a
 Each page inherits from its *entry*, a class in this module. Until a request needs the page, the site holds a stand-in that
 has only the entry's methods (`stand_ins.py`). Every process of a project imports this module, so import nothing at the top
 that `django.setup()` does not need.
+
+The *page* is the full ModelAdmin, which `page_path` names. `route(name, path)` leads to its method `NAME_view()`. Each of
+`action_names` gets a confirmation page, and `by_hand` lists the forms that enqueue a job or send a message.
 """
 
 from __future__ import annotations
@@ -55,6 +58,7 @@ def load(name: str) -> Any:
 
 def install_menu(site: Any) -> None:
     """Wrap the site's `get_app_list()`, to order the pgbus pages and hide the unused ones. A second call does nothing."""
+    # This is our own `partial` after an earlier call. Otherwise it is None, or a function that the project has set.
     instance_override = vars(site).get("get_app_list")
     is_installed = getattr(instance_override, "func", None) is _get_app_list
     if not is_installed:
@@ -62,7 +66,11 @@ def install_menu(site: Any) -> None:
 
 
 def _get_app_list(site: Any, projects_get_app_list: Any, *args: Any, **kwargs: Any) -> Any:
-    """Import the menu at its first use."""
+    """
+    Return the site's app list with the pgbus pages arranged. The code for that is imported at the first call.
+
+    `projects_get_app_list` is the function that the project had set on the site object before `install_menu()`, or None.
+    """
     try:
         get_arranged_list = load("common.menu.get_app_list")
     except ImportError:  # A deploy has replaced the files of this running process. The project's pages must still work.
@@ -115,7 +123,12 @@ class Entry(ModelAdmin):
         return path(route, self.admin_site.admin_view(view), name=f"pgbus_{self.opts.model_name}_{name}")
 
     def get_action_names(self) -> Sequence[str]:
-        """Return the names of the actions. A page that lists action objects reads them, so a subclass can add one."""
+        """
+        Return the names of the actions that get a route.
+
+        A page that defines its actions as objects overrides this to return their names. An action that a project's
+        subclass adds then gets a route too.
+        """
         return self.action_names
 
     def action_routes(self) -> list[URLPattern]:

@@ -1,4 +1,11 @@
-"""The Insights page: throughput, run times, waits and failures by task and queue, over an hour, a day or a week."""
+"""
+The Insights page: throughput, run times, waits and failures by task and queue, over an hour, a day or a week.
+
+In `Runs`, `number` counts the runs, `failed` those that failed and will be retried, and `dead` those that failed for
+good. A `Point` has the same figures for one step of a chart's time axis. p95 is the 95th percentile.
+
+`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
+"""
 
 from __future__ import annotations
 
@@ -89,8 +96,11 @@ class InsightsAdmin(SinglePageAdmin, InsightsEntry):
         """
         filters = InsightFilters.of(request)
         overall = stats.overall(filters.window, filters.task, filters.queue)
-        tasks = stats.by_task(filters.window, MAX_TASKS + 1, filters.order, filters.task, filters.queue)
-        queues = stats.by_queue(filters.window, MAX_QUEUES + 1, filters.task, filters.queue)
+        # One extra row is read to tell whether a table is cut off.
+        tasks = stats.by_task(
+            filters.window, most=MAX_TASKS + 1, order=filters.order, task=filters.task, queue=filters.queue
+        )
+        queues = stats.by_queue(filters.window, most=MAX_QUEUES + 1, task=filters.task, queue=filters.queue)
         points = stats.series(filters.window, filters.task, filters.queue)
         errors_url = self.link(request, Error)
         slowdowns = stats.slowdowns(filters.window, task=filters.task, queue=filters.queue)
@@ -172,7 +182,8 @@ def _slowdown_row(slowdown: Slowdown, filters: InsightFilters) -> dict[str, Any]
 
 def _row(runs: Runs, filters: InsightFilters, grouped_by: Literal["task", "queue"], errors_url: str) -> dict[str, Any]:
     """Return the row of one task or one queue. `errors_url` is "" if the user may not view the Errors page."""
-    # The name is empty for the runs that a worker has counted together, because it ran too many different tasks.
+    # A worker that runs too many different tasks counts the excess together, under an empty name. That row is called
+    # "others", and has no links.
     name = runs.task if grouped_by == "task" else runs.queue
     failures = runs.failed + runs.dead
     failures_text = ngettext("%(number)s attempt", "%(number)s attempts", failures)
@@ -183,7 +194,7 @@ def _row(runs: Runs, filters: InsightFilters, grouped_by: Literal["task", "queue
         "path": path_html(name) if grouped_by == "task" and name else "",
         "url": filters.url(**{grouped_by: name}) if name else "",
         "chosen": bool(name) and name == getattr(filters, grouped_by),
-        "event": runs.event,
+        "event": runs.event,  # whether the task is an event handler
         "number": formatting.number(runs.number),
         "per_minute": _per_minute(runs, filters.window),
         "failed": _failure_rate(runs),

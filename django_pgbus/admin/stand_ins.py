@@ -31,6 +31,7 @@ class _StandInClass(MediaDefiningClass):
     """The metaclass of stand-ins. A project that subclasses or patches `type(stand_in)` reaches the page's class instead."""
 
     def __new__(cls, name: str, bases: tuple[Any, ...], namespace: dict[str, Any]) -> Any:
+        """Create a stand-in's class. For a project's `class Mine(type(stand_in))`, create a subclass of the page instead."""
         subclasses_a_stand_in = any(type(base) is cls for base in bases)
         if subclasses_a_stand_in:
             page_bases = tuple(_page_class(base) if type(base) is cls else base for base in bases)
@@ -40,8 +41,9 @@ class _StandInClass(MediaDefiningClass):
     def __getattribute__(cls, name: str) -> Any:  # noqa: N805
         if not name.startswith("__"):
             return getattr(_page_class(cls), name)
-        # A project reads `__bases__` to add a mixin, and `mock.patch.object()` reads `__dict__`. So does Django while it
-        # creates the class, which must not import the page. Only until then is the class named "StandIn".
+        # These two must also come from the page: a project reads `__bases__` to add a mixin, and `mock.patch.object()`
+        # reads `__dict__`. But Django reads them too while it creates the stand-in's class, and that must not import the
+        # page. The name tells the cases apart, because `stand_in_for()` renames the class as soon as it is created.
         if name in {"__bases__", "__dict__"} and cls.__name__ != "StandIn":
             return getattr(_page_class(cls), name)
         return super().__getattribute__(name)
@@ -65,9 +67,14 @@ def stand_in_for(entry: type[Entry]) -> Any:
     answered_without_page = {*defined_by_entry, *SET_BY_MODEL_ADMIN_INIT, *INHERITED, "check"}
 
     def may_be_patched(name: str) -> bool:
-        """Return whether a class is imported on which the project may have patched this attribute."""
-        # A patch of the pages' common base class precedes the URLconf, so it is enough to notice it when `urls` is read.
-        # `__class__` must notice that import too, for `isinstance(stand_in, PgbusAdmin)`.
+        """
+        Return whether the project may have patched this attribute, on the page's class or on its base, `PgbusAdmin`.
+
+        A project can patch a class only after importing it. From then on, the stand-in must not answer in place of the
+        page, or it would bypass the patch.
+        """
+        # Projects patch `PgbusAdmin` before Django builds its URLs, so checking for that when `urls` is read is early
+        # enough. `__class__` checks too, so that `isinstance(stand_in, PgbusAdmin)` is true once that class is imported.
         module = BASE_MODULE if name in {"urls", "__class__"} else page_module
         return module in sys.modules
 
@@ -94,9 +101,11 @@ def stand_in_for(entry: type[Entry]) -> Any:
     # These methods cannot use super(), because another thread may change the class of `self` while they run.
     class StandIn(entry, metaclass=_StandInClass):  # type: ignore[misc,valid-type]
         def __getattribute__(self, name: str) -> Any:
+            # Become the page unless the stand-in has the right answer itself. Django's views can wait for a request.
             if may_be_patched(name):
                 if name == "__class__":
-                    # Stay a stand-in: isinstance() ignores a `__class__` that equals type(self).
+                    # isinstance() has already tested type(self), and now tests `__class__` only if that is another class.
+                    # So name the page's class here, but do not become the page.
                     return load(entry.page_path)
                 become_page(self)
             elif name in DJANGO_VIEWS:

@@ -1,4 +1,10 @@
-"""The workers page: the health, queues and running jobs of each worker process."""
+"""
+The workers page: the health, queues and running jobs of each worker process.
+
+A worker that is `SILENT` has sent no heartbeat for the length of a lease. It is also *gone* if that was long ago and it
+holds no work. A `kind` selects a colour: "lost" is red and "waiting" amber. A *snapshot* holds the workers, the paused
+queues and the database's time (`pauses.now`).
+"""
 
 from __future__ import annotations
 
@@ -59,7 +65,7 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
 
 
 def worker_row(worker: WorkerStats, max_list_characters: int | None = None) -> dict[str, Any]:
-    """Return the template row for a worker, without its jobs."""
+    """Return the template row for a worker, without its jobs. `max_list_characters` shortens its queues and streams."""
     kind, state, detail = HEALTH_LABELS[worker.health]
     host = formatting.printable(worker.host)
     return {
@@ -104,6 +110,7 @@ def _row_with_jobs(worker: WorkerStats, held: WorkerJobs, snapshot: SystemSnapsh
 
 def _job(job: RunningJob, snapshot: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
     """Return one of a worker's jobs. It has a status only if there is more to say than "running"."""
+    # Either the job is being cancelled, or its lease has expired or its worker is unresponsive.
     needs_status = job.discard_requested or job_status.is_abandoned(job, snapshot)
     return {
         "id": str(job.id),

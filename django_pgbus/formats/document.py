@@ -14,6 +14,9 @@ Only this module knows its members and their order:
 All members but the body are optional. The order is part of the stored format: a reader finds a member by its position,
 without parsing the arguments, and so do the statements that look for a slot, a debounced job's `due_in` or a chain's ids.
 Workers ignore members and options that they do not know.
+
+A *member* is a key of the outermost JSON object, with its value. An argument named `document` is the stored JSON text,
+and `_SLOT`, `_OPTIONS` and the like are the texts with which the members begin.
 """
 
 from __future__ import annotations
@@ -59,7 +62,7 @@ class Document(NamedTuple):
 
     def around(self, body: str) -> str:
         """Return the payload to store. `body` is a JSON object that is not empty."""
-        if not any(self):
+        if not any(self):  # The job has no member besides the body.
             return body
         headers = storable_headers(self.trace)
         opening = f'{_SLOT}{self.slot}",' if self.slot else "{"  # `_SLOT` includes the brace.
@@ -94,8 +97,9 @@ class JobOptions(NamedTuple):
 
     expires: the seconds from when the job is first due until it expires.
     due_in, due_at: the job's `run_after`, in seconds after the enqueue or in seconds since 1970.
-    sensitive: the parameters that received a secret of the parent or the previous link. "*" stands for all of them.
-    successor_of: the job that enqueued this one for later, while it held the uniqueness key of both.
+    sensitive: the parameters to mask because a parent workflow, or the previous task of a chain, passed a secret in
+        them. "*" stands for all parameters.
+    successor_of: the id of the running job that enqueued this one for later, if both have the same uniqueness key.
     """
 
     max_attempts: int | None = None
@@ -187,7 +191,11 @@ def with_job_options(document: str, **options: float) -> str:
 
 
 def with_delay(document: str, delay: timedelta) -> str:
-    """Return a payload whose expiry, if any, counts from `delay` after the enqueue."""
+    """
+    Return the payload with its expiry, if it has one, counted from `delay` after the enqueue.
+
+    Debouncing uses this, because it postpones a job. A payload without an expiry does not store its due time.
+    """
     member = _find_options(document)
     if "expires" not in member.options:
         return document
@@ -216,6 +224,7 @@ def _find_options(document: str) -> _OptionsMember:
     # The options follow the slot, whose timestamp has no comma, or else the opening brace.
     start = document.find(",") + 1 if document.startswith(_SLOT) else 1
     options, end = _member_at(document, start, _OPTIONS)
+    # The body always follows the options, so a payload without a comma here is damaged.
     if isinstance(options, dict) and document.startswith(",", end):
         return _OptionsMember(options, start, end + 1)
     return _OptionsMember({}, start, start)
@@ -315,7 +324,7 @@ class StoredRerun(NamedTuple):
     """
     Which finished job an operator has run again, and when, in seconds since 1970 by the database's clock.
 
-    first: the job that made the call first. It differs from `original` if that job is a rerun itself.
+    If job 7 was run again as job 9, and job 9 is run again now, then `original` is 9 and `first` is 7.
     """
 
     original: int
@@ -324,13 +333,13 @@ class StoredRerun(NamedTuple):
 
 
 def as_rerun(document: str, rerun: StoredRerun) -> str:
-    """Return a stored payload that is marked as that of a rerun."""
+    """Return the payload with the option "rerun", which records the job that it runs again."""
     member = _find_options(document)
     return member.replaced(document, member.options | {_RERUN: rerun._asdict()})
 
 
 def rerun_in(document: str) -> StoredRerun | None:
-    """Return the mark of a rerun, or None if the payload has no valid one."""
+    """Return which job this one runs again, or None if the payload has no valid option "rerun"."""
     match _find_options(document).options.get(_RERUN):
         case {"original": int(original), "at": float(at), "first": int(first)}:
             return StoredRerun(original, at, first)
@@ -375,5 +384,6 @@ def same_call(document: str, options: Mapping[str, Any]) -> str:
         body = json.dumps({"args": None} | call_members, separators=(",", ":"), ensure_ascii=False)
     except (ValueError, TypeError, RecursionError):
         body = '{"args":null}'
-    body = body.encode(errors="backslashreplace").decode()  # Escape half of a surrogate pair again, which UTF-8 lacks.
+    # json.loads() may have turned an escape into half of a surrogate pair, which UTF-8 cannot store. Escape it again.
+    body = body.encode(errors="backslashreplace").decode()
     return Document(options=options).around(body)

@@ -3,6 +3,11 @@ Convert a value to plain JSON types, or raise an error with the path of the part
 
 Converting is slow, so `payload.py` does it only when its fast path fails. Error messages name types and paths but never
 values, because they end up in logs.
+
+A *typed value* is one that JSON has no type for, such as a UUID or a date (`TYPED`). It is stored as text, and its
+*kind*, such as "uuid", is recorded in the list `walk.types`. That is None if the caller accepts only plain JSON. An
+`error_verb` joins the path to the problem in an error: "args[0] contains a NUL character", or "args[0] has a key with a
+NUL character".
 """
 
 from __future__ import annotations
@@ -50,7 +55,9 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
 
     If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
     their paths and types are appended to that list (see `typed_values.py`). Otherwise they are rejected, and so are bytes.
-    The paths in that list start with `root` instead, if it is given.
+
+    The paths in `types` also start with `name`, unless `root` is given. A workflow step passes `root="result"`, because
+    its errors must name the step, while its value is decoded like a job's result.
     """
     walk = _Walk(root or name, types)
     try:
@@ -79,8 +86,8 @@ def least_size(value: Any, stop_above: int, depth: int = 0) -> int:
     """
     Return a lower bound for the bytes that `value` takes as JSON, without copying any of it.
 
+    Measuring stops as soon as the size exceeds `stop_above`. `depth` is the number of containers around the value.
     Raises RecursionError if the value is cyclic or nested too deeply.
-    `depth` is the number of containers around the value.
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
@@ -116,7 +123,7 @@ class _Walk:
 
     def __init__(self, root: str, types: list[Any] | None) -> None:
         self.path: list[str | int] = [root]  # leads to the current part, as in ["kwargs", "items", 0]
-        self.enclosing_ids: list[int] = []
+        self.enclosing_ids: list[int] = []  # the id() of each container around the current part, to detect a cycle
         self.types = types  # gets an entry such as [["args", 0], "uuid"] for each value that is stored as text
 
 
@@ -196,6 +203,7 @@ def _key(key: Any, walk: _Walk) -> tuple[str, str]:
     if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
         if isinstance(key, bytes):
             return _decoded(key, error_verb="has a key that is"), "str"
+        # `_plain()` rejects NaN, infinity and huge integers, as it does for values.
         if key is None or isinstance(key, (int, float)):
             return to_text(_plain(key, walk))
         if isinstance(key, TYPED):

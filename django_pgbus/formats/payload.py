@@ -11,6 +11,10 @@ listed beside the data, and UTF-8 bytes, which become strings. `encode_value` ac
 A value is measured first, because encoding a huge one can use up the memory, and orjson then crashes the process. The
 fast path then encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` convert the value
 in Python, or find the invalid part.
+
+The *limit* is the setting MAX_PAYLOAD_BYTES. A *round trip* is a value's JSON as bytes, with the value that this decodes
+to. For errors, `name` or `path` says where the value is, as in "kwargs['items']", and `size_error_start` has the first
+words of the message for a value that is too large, such as "The arguments take".
 """
 
 from __future__ import annotations
@@ -99,15 +103,15 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     document = {"args": positional, "kwargs": kwargs}
     limit = size_limit()
     max_encoded_bytes = limit + _MAX_ENCODED_EXCESS_BYTES
-    # Measure the two parts, which are at depth 1. Measuring the document would take three times as long for a typical call.
+    # Measure the two parts separately. Measuring the whole document would take three times as long for a typical call.
     try:
-        size = least_size(positional, max_encoded_bytes, 1) if positional else 0
-        size += least_size(kwargs, max_encoded_bytes, 1) if kwargs else 0
+        size = least_size(positional, max_encoded_bytes, depth=1) if positional else 0
+        size += least_size(kwargs, max_encoded_bytes, depth=1) if kwargs else 0
     except _JSON_ERRORS:  # The slow path finds the invalid part, such as a cycle.
         return _prepare_slowly(document)
     if size > max_encoded_bytes:
         path = _largest_argument(document, max_encoded_bytes)
-        raise far_too_large("The arguments take", path, f", most of it {path}")
+        raise far_too_large("The arguments take", path, cause_clause=f", most of it {path}")
 
     round_trip = _exact_round_trip(document)
     if round_trip is None:  # JSON would change or refuse an argument, such as a tuple or a UUID.
@@ -158,7 +162,7 @@ def decode_leniently(text: str) -> tuple[list[Any], dict[str, Any]]:
     """
     Like `decode`, but leave values such as UUIDs and dates as strings if they cannot be restored.
 
-    Never use this to call a task.
+    Never use this to call a task, which would then get a string where it expects a UUID or a date.
     """
     try:
         return decode(text)
@@ -183,21 +187,21 @@ def encode_result(value: Any) -> str:
     """
     if value is None:  # a shortcut for most tasks
         return "null"
-    return encode_typed(value, "result", "The return value takes", RESULT_SEPARATOR)
+    return encode_typed(value, name="result", size_error_start="The return value takes", separator=RESULT_SEPARATOR)
 
 
 def encode_typed(value: Any, name: str, size_error_start: str, separator: str, root: str | None = None) -> str:
     """
     Like `encode_value`, but also accept values that JSON has no type for, such as UUIDs and dates.
 
-    If there are any, append `separator` and a JSON list of their paths and types, which start with `root` or `name`.
+    If there are any, append `separator` and a JSON list of their paths and types, such as [[["result", "id"], "uuid"]].
+    Each of those paths starts with `root` if that is given, and otherwise with `name`.
     """
     limit = size_limit()
     if round_trip := _measured_round_trip(value, limit, size_error_start, name):
         raw, _ = round_trip
     else:
-        # `to_json_types()` adds an entry such as [["result", "id"], "uuid"] for each typed value.
-        types: list[Any] = []
+        types: list[Any] = []  # `to_json_types()` adds an entry for each typed value.
         plain = to_json_types(value, name, types, root)
         raw, _ = _round_trip(plain)
         if types:
@@ -266,7 +270,7 @@ def _measured_round_trip(value: Any, limit: int, size_error_start: str, name: st
     max_encoded_bytes = limit + _MAX_ENCODED_EXCESS_BYTES
     try:
         size = least_size(value, max_encoded_bytes)
-    except _JSON_ERRORS:
+    except _JSON_ERRORS:  # The value is cyclic or too deep, for example. `to_json_types()` will say where.
         return None
     if size > max_encoded_bytes:
         raise far_too_large(size_error_start, name)

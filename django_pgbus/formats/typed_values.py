@@ -7,6 +7,9 @@ them, as in "datetime+fold@Europe/Berlin". These names are stored data: add new 
 
 If the reader's time zone database differs from the writer's, a `datetime` still denotes the same instant, but its local time
 may differ. Where a type or time zone is unknown, `TaskResult` gives the value as its stored string.
+
+A *fold* tells apart the two occurrences of a local time when the clocks go back. A document's "types" member lists where
+its strings stand for such values, as in [[["args", 0], "uuid"]].
 """
 
 from __future__ import annotations
@@ -54,6 +57,7 @@ def to_text(value: Any) -> tuple[str, str]:
         case time():
             return time.isoformat(value), f"time{_fold_and_zone(value)}"
         case timedelta():
+            # Adding to zero turns a subclass, such as pandas.Timedelta, into a plain timedelta.
             plain_timedelta = timedelta.__add__(timedelta(), value)
             return duration_iso_string(plain_timedelta), "timedelta"
         case bool():
@@ -197,6 +201,7 @@ def _with_keys(stored: Any, kinds: Any) -> dict[Any, Any]:
     for key, value in stored.items():
         kind = kinds.get(key, "str") if has_mixed_keys else kinds
         restored[from_text(key, kind)] = value
+    # Different texts can give equal keys, as "1" and "01" do for integers. One value would then be lost.
     if len(restored) != len(stored):
         raise ValueError("Two keys are equal.")
     return restored

@@ -2,6 +2,9 @@
 The alarms at the top of the overview.
 
 Each shows a `Problem`, whose `page` names the model of the admin page that deals with it, such as "deadletter".
+
+`pages` has the URL of each admin page that the user may view, by the name of its model. "error" is the Errors page,
+"streamlog" the Streams page and "message" the job list.
 """
 
 from __future__ import annotations
@@ -26,6 +29,7 @@ def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
     """Return the problems whose pages the user may view, each with the links that the user may follow."""
     page_urls = _alarm_urls_by_page(pages)
     retry_urls = _retry_urls(pages, user)
+    # A user who may not view workers must not learn their names from the alarms of other pages.
     problems = health.find_problems(data.health, name_workers="worker" in pages)
     problems += _long_job_problems(data.long_jobs or ())
 
@@ -65,6 +69,7 @@ def _long_job_problems(jobs: Sequence[LongJob]) -> Iterator[health.Problem]:
         cause %= {"task": job.task[: health.MAX_NAME_CHARACTERS], "age": formatting.age(job.seconds)}
         if job.unique_key:
             cause += " " + gettext("It is unique, so no duplicate can run.")
+        # If a plain cancel cannot stop this job, tell the operator how to force it.
         action = str(forcing.ADVICE) if forcing.needs_force(job.task, job.topic) else ""
         yield health.Problem("long_job", subject, cause, action, page="message", query=f"{job.id}/change/")
 
@@ -86,5 +91,6 @@ def _alarm(problem: health.Problem, url: str, retry_url: str) -> dict[str, str]:
         "cause": formatting.printable(problem.cause),
         "action": problem.action,
         "url": url + problem.query,
+        # `problem.retry` leads from that page to the confirmation of a retry. It is empty if there is nothing to retry.
         "retry_url": retry_url + problem.retry if retry_url and problem.retry else "",
     }

@@ -2,6 +2,11 @@
 The cards of the overview. Each shows one number and links to a page with details.
 
 A statistic is None if its query has failed. Its card then says "unavailable".
+
+`pages` has the URL of each admin page that the user may view, by the name of its model: "message" lists the ready and
+running jobs, "blockedexecution" the parked ones, "semaphore" is the Locks page and "runcount" is Insights.
+
+`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
 """
 
 from __future__ import annotations
@@ -55,6 +60,7 @@ def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
 
 
 def _count_card(url: str, label_for: Callable[[int], str], count: Count | None, note: str = "") -> Card:
+    """Return a card for a count. `label_for` gives the label in the plural form that fits a number."""
     if count is None:
         return _card(url, label_for(0), None)
     return _card(url, label_for(count.number), formatting.backlog(count), note)
@@ -66,6 +72,7 @@ def _ready_and_running_cards(jobs_url: str, totals: QueueTotals | None) -> Itera
     yield _count_card(ready_url, lambda n: ngettext("ready", "ready", n), ready)
 
     oldest = formatting.age_or_dash(totals.oldest_ready) if totals else None
+    # The template styles a duration, such as "5 min", differently from a plain number.
     is_age = totals is not None and totals.oldest_ready is not None
     yield {**_card(ready_url, gettext("oldest ready"), oldest), "is_age": is_age}
 
@@ -81,6 +88,7 @@ def _retrying_card(pages: Pages, data: OverviewData) -> Card:
     if data.delays_by_queue is not None:
         retrying = sum((delays.retrying for delays in data.delays_by_queue.values()), Count(0))
         stream_alarms = data.health.stream_alarms
+        # The stream alarms are read only for a user who may view streams, so `pages` then has "streamlog".
         if stream_alarms is not None and stream_alarms.retrying:
             entries = stream_alarms.retrying
             retrying += entries
@@ -100,6 +108,7 @@ def _parked_card(url: str, parked_by_cause: Mapping[str, Parked] | None) -> Card
 
 
 def _dead_letters_card(url: str, totals: QueueTotals | None, dead_tasks: Sequence[health.DeadTask] | None) -> Card:
+    # Each listed task also carries the total of all tasks, so the first will do.
     recent = dead_tasks[0].recent_of_all_tasks if dead_tasks else None
     note = gettext("%(number)s in the last hour") % {"number": formatting.count(recent)} if recent else ""
     dead = totals.dead if totals else None

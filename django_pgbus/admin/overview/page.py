@@ -21,6 +21,7 @@ def overview(app_list: Sequence[dict[str, Any]], user: Any) -> dict[str, Any]:
     """Return the overview's template context. `app_list` is the admin's list of the models that the user may view."""
     pages = _viewable_pages(app_list, user)
     part_names = reading.parts_for(pages)
+    # The user may view none of the pages whose statistics the overview shows.
     if not part_names:
         return {}
     data = reading.read(part_names)
@@ -49,6 +50,7 @@ def _viewable_pages(app_list: Sequence[dict[str, Any]], user: Any) -> Pages:
                 pages[page["model"]._meta.model_name] = page["admin_url"]
 
     # The Locks page is registered for Semaphore, but it has a section, and a permission, for each kind of key.
+    # Either permission opens the page, so list it only under the kinds that this user may view.
     if locks_url := pages.pop("semaphore", ""):
         for model_name in ("semaphore", "uniquenesskey"):
             if user.has_perm(f"pgbus.view_{model_name}"):

@@ -73,6 +73,7 @@ def _read_stopped_keys() -> StoppedCounts:
 
 
 def _read_open_breakers() -> OpenBreakers:
+    """Return the open circuit breakers. Skip the query if an earlier part has found that none is open."""
     row = already_read(_read_stopped_and_breakers)
     if row is not None and not row.has_open_breaker:
         return OpenBreakers([], Count(0))
@@ -88,13 +89,15 @@ def _read_awaited_code() -> list[AwaitedCode]:
 
 
 def _read_long_jobs() -> list[LongJob]:
+    """Return the jobs that run unusually long. Skip the query if an earlier part has found that no job is running."""
     queues = already_read(stats.queues)
     if queues is not None and not stats.totals(queues).running:
         return []
     return long_jobs()
 
 
-# In the order of reading: the health report's parts, some of which are read differently here, and then the overview's own.
+# A `Part` has a label for its failure, the function that reads it (`ask`), and the pages that it belongs to. The parts
+# are read in this order: those of the health report, some with another function, and then the overview's own.
 PARTS: Final[dict[str, Part]] = {
     **health.PARTS,
     "parked": replace(health.PARTS["parked"], ask=partial(read_once, parked)),

@@ -2,7 +2,11 @@
 The overview's summary tables of queues, workers, streams and the database.
 
 A table lists only the `MAX_ROWS` items that most need attention, and links to the page with all. One whose query has failed
-is marked `unread`. A row's `kind` selects its colour.
+is marked `unread`. A row's `kind` selects its colour: "lost" is red and "waiting" amber. Such a row is *marked*.
+
+`pages` has the URL of each admin page that the user may view, by the name of its model: "queuestate" is the Queues page,
+"streamlog" Streams, "runcount" Insights, "message" the job list and "blockedexecution" the list of parked jobs. A queue's
+*pace* is its recent number of runs per second.
 """
 
 from __future__ import annotations
@@ -56,9 +60,14 @@ def summary_tables(pages: Pages, data: OverviewData) -> dict[str, Table]:
 
 
 def links_to_marked_tables(tables: Mapping[str, Table]) -> list[dict[str, str]]:
-    """Return links to the tables with a marked row. A row shows a state at once, while most alarms wait for it to last."""
+    """
+    Return links to the tables that have a marked row.
+
+    Most alarms appear only once a problem has lasted for a while. A row is marked at once, so these links warn earlier.
+    """
     links = []
     for name, table in tables.items():
+        # The rows of the database summary are PostgreSQL tables, and are stored under that name.
         rows = table.get("tables" if name == "database" else "rows") or ()  # An unread table has none.
         if any(_is_marked(row) for row in rows):
             links.append({"url": f"#pgbus-{name}-title", "title": str(TABLE_TITLES[name])})
@@ -86,6 +95,7 @@ def _unread_table(url: str) -> Table:
 def _queues_table(pages: Pages, data: OverviewData) -> Table:
     """Return a row for each of the most urgent queues, sorted by name. The idle queues share one line."""
     url = pages["queuestate"]
+    # The paces are also read to find failing queues, but only a user who may view Insights sees them as columns.
     has_rates = data.paces_by_queue is not None and "runcount" in pages
     if data.health.queues is None or data.health.workers is None:
         return {**_unread_table(url), "has_rates": has_rates, "idle": ""}
@@ -98,7 +108,11 @@ def _queues_table(pages: Pages, data: OverviewData) -> Table:
 
 
 def _is_idle(view: QueueView) -> bool:
-    """Return whether a queue needs no row. One whose workers keep up is often empty, but has a rate."""
+    """
+    Return whether a queue needs no row.
+
+    Being empty is not enough: a queue whose workers keep up is often empty, although it has just run jobs.
+    """
     return not (view.has_jobs or view.stats.paused or view.pace.runs or view.is_failing)
 
 

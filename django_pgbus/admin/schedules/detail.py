@@ -1,4 +1,8 @@
-"""The contents of one schedule's page: its state, options, arguments, recent runs and skipped runs."""
+"""
+The contents of one schedule's page: its state, options, arguments, recent runs and skipped runs.
+
+A *slot* is a time at which the schedule is due. `declared_by` is None for a schedule that was created at run time.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +39,12 @@ from django_pgbus.tasks.lookup import task_at
 
 def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
     """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
+    # None if this server cannot import the task.
     task = task_at(schedule.task)
     skips = read_skips(schedule.skips)
     runs = read_runs(schedule.history, schedule.last_job_id, schedule.last_slot)
     jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
+    # `contents` masks the arguments that the task declares sensitive, both in the payload and in any other text.
     contents = Contents(Code("task", task), schedule.payload)
     # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
     schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)
@@ -102,6 +108,7 @@ def _explanation(schedule: Any) -> str:
     """Return a sentence that explains the schedule's state."""
     if schedule.state == "paused":
         return formatting.paused_by(schedule.paused_by, schedule.paused_at)
+    # A schedule is failing if its job cannot be enqueued, which stores an `error`, or if its jobs fail when they run.
     if schedule.state == "failing" and schedule.error:
         return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
     explanations = {

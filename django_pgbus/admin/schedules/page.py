@@ -1,4 +1,8 @@
-"""The ModelAdmin of schedules: the list, the routes to the other pages, and the views that add and edit."""
+"""
+The ModelAdmin of schedules: the list, the routes to the other pages, and the views that add and edit.
+
+`heavy` names the large columns, which the list does not load. A *slot* is a time at which a schedule is due.
+"""
 
 from __future__ import annotations
 
@@ -108,6 +112,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     def _view_of_schedule(
         self, request: HttpRequest, object_id: str, permissions: tuple[str, ...], view: Callable[..., HttpResponse]
     ) -> HttpResponse:
+        """Check the permissions and the HTTP method, load the schedule, and call `view(self, request, schedule)`."""
         if not self.has_all(request, *permissions):
             raise PermissionDenied
         if request.method not in FORM_METHODS:
@@ -183,7 +188,9 @@ def _action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, ac
     """Show or carry out an action. It leads back to the schedule's page, or to the list once the schedule is deleted."""
     schedule_url = admin.url("change", schedule.pk)
     success_url = admin.url("changelist") if action.destroys else schedule_url
-    return action_view(admin, request, action, {"name": schedule.name}, schedule_url, lambda document: success_url)
+    return action_view(
+        admin, request, action, query={"name": schedule.name}, back=schedule_url, then=lambda _result: success_url
+    )
 
 
 # --- Adding and editing a schedule that is created at run time ----------------------------------------------

@@ -1,4 +1,11 @@
-"""The state of a schedule, the filters of the list, and what became of a schedule's last run."""
+"""
+The state of a schedule, the filters of the list, and what became of a schedule's last run.
+
+A label comes with the CSS class of its colour, such as "lost" for red. `declared_by` is NULL for a schedule that was
+created at run time.
+
+`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
+"""
 
 from __future__ import annotations
 
@@ -114,6 +121,7 @@ class JobLinks:
 
     def shown(self, id: int | None) -> SafeString | str:
         """Return a job's state and id. The id is a link if the user may see the job."""
+        # There is no job, as for a schedule that has never run, or a run that was skipped without a job in its way.
         if not isinstance(id, int):
             return formatting.EMPTY_VALUE
         name = gettext("Job %(id)s") % {"id": id}

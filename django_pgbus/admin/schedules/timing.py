@@ -44,6 +44,7 @@ def timing_of(schedule: Schedule) -> Timing:
 def shown_timing(timing: Timing) -> SafeString:
     """Return the description, followed by the cron expression and its time zone."""
     description = describe(timing)
+    # An interval has neither an expression nor a time zone to show.
     if timing.cron is None:
         return format_html("{}", description)
     cron = formatting.printable(timing.cron)

@@ -2,6 +2,8 @@
 When schedules run next: the preview for one schedule, and the page of the next 24 hours.
 
 That page has one row for each schedule, so that a frequent schedule does not hide the others.
+
+A *slot* is a time at which a schedule is due. A `Timing` has either a `cron` expression or an interval, `every`.
 """
 
 from __future__ import annotations

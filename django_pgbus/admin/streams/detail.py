@@ -2,6 +2,18 @@
 The contents of one stream's page: its cards, consumer groups, leases, retention and partitions.
 
 `failed.py` adds the failed entries. In a row, an empty text or URL makes the template leave out that note, link or button.
+
+A consumer group has finished the entries up to the position `committed`, and has claimed those up to `claimed`.
+`unhandled` counts the entries that it has still to handle, and `lag` all positions after `committed`, including those of
+rolled-back appends. It has a `backoff` while its handler has asked to be called again later. Its `ready` and `running`
+count retry entries.
+
+A stream `has_log` unless its table is missing. Its `worst` group has the most unhandled entries. Here, the *override*
+(`drops_unhandled`) lets retention delete entries that a group has not handled.
+
+A `Count` is false if it is zero. Its `more` means that counting stopped early, so that its `number` is a lower bound. If
+a table has a "most", the template says that only so many rows are listed. "decisions" are action buttons. `singular` and
+`singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
 """
 
 from __future__ import annotations
@@ -141,6 +153,7 @@ def _group_row(
     if group.routes:
         badges.append(gettext("routes to queues"))
     repair_command = f"pgbus_doctor --repair-cursor {stream.name}/{group.name}"
+    # The entry after `committed` is the next one that the group has to finish. It can exist only if the group has a lag.
     links_to_next_entry = group.unhandled and group.lag and _may_read_entries(admin, request, stream)
     return {
         "name": formatting.printable(group.name),
@@ -249,6 +262,8 @@ def _retention(
             {
                 "group": formatting.printable(pin.group),
                 "committed": formatting.number(pin.committed),
+                # A group can be behind the retention period before a whole partition has expired. It then keeps no
+                # entries from being deleted yet.
                 "entries": estimate(pin.entries) if pin.partitions else "",
                 "partitions": formatting.number(pin.partitions),
             }

@@ -1,4 +1,9 @@
-"""The contents of the pages that list a stream's entries and show one of them, with their payloads masked."""
+"""
+The contents of the pages that list a stream's entries and show one of them, with their payloads masked.
+
+The parameter `from` is the newest position that a page lists. A handler declares which keys of a payload are sensitive,
+and all groups of a stream read the same payloads, so the keys of all handlers are masked.
+"""
 
 from __future__ import annotations
 
@@ -100,6 +105,8 @@ def entry_context(admin: ObjectActionAdmin, request: HttpRequest, stream: Stream
         "newer_url": admin.url("position", stream.id, newer[0]) if newer else "",
         "older_url": admin.url("position", stream.id, older[0]) if older else "",
     }
+    # There is no entry at this position, for example because its append was rolled back. The page still links to its
+    # neighbours.
     if not entries or entries[0].position != position:
         return context
 

@@ -3,6 +3,13 @@ The table of failed entries on a stream's page, and the page of one failed entry
 
 The table is paged, and has three sections in this order: dead letters, entries that are retrying, and entries that have not
 failed but wait, because they are snoozed or follow another entry with their key.
+
+A `PageStart` says where a page begins: (section, position, group id). An entry with the status "ready" waits to run. A
+stream `has_log` unless its table, and so its payloads, are missing. A *consumer* is a group's handler with its options,
+or None if this server cannot import it. "decisions" are action buttons.
+
+A `Count` is false if it is zero. Its `more` means that counting stopped early, so that its `number` is a lower bound.
+`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
 """
 
 from __future__ import annotations
@@ -84,7 +91,11 @@ def _has_earlier_page(start: PageStart, groups: Sequence[GroupState]) -> bool:
 
 
 def _page_size(failed_entries: Sequence[ListedEntry], start: PageStart) -> int:
-    """Return how many of the entries to show. A page that starts with failures shows only a few waiting entries."""
+    """
+    Return how many of the entries to show.
+
+    Many entries can wait behind one that has failed, so a page that starts with failures shows only a few of them.
+    """
     if start.section == Section.WAITING:
         return FAILED_PER_PAGE
     failures = sum(entry.section != Section.WAITING for entry in failed_entries)
@@ -143,6 +154,7 @@ def _masked_rows(
     # The rows show no payloads, but only the payloads tell which values are sensitive.
     ids_to_load = [entry.id for entry in page_entries] if sensitive_keys else []
     payloads = stats.payloads(stream.id, ids_to_load, MAX_PREVIEWED_BYTES) if stream.has_log else {}
+    # For each entry, the number of later entries with the same key that wait for it.
     waiting_behind = stats.waiting_behind(page_entries)
 
     rows = []
@@ -168,7 +180,11 @@ def _rows_by_error(
     groups: Sequence[GroupState],
     selected_group: GroupState | None,
 ) -> list[dict[str, Any]]:
-    """Put a page's rows under a heading for each section and class of error."""
+    """
+    Put a page's rows under a heading for each section and class of error.
+
+    Return a {"title", "url", "rows"} for each heading. One whose rows are on another page has only the URL of that page.
+    """
     rows_by_heading: dict[tuple[int, str], list[dict[str, Any]]] = {}
     for entry, row in zip(page_entries, rows, strict=True):
         exception = "" if entry.section == Section.WAITING else entry.exception
@@ -184,6 +200,7 @@ def _rows_by_error(
         headings.append({"title": _heading(Section.DEAD, exception, dead.number), "url": url, "rows": []})
 
     for (section, exception), its_rows in rows_by_heading.items():
+        # Only the heading of dead letters shows this count, which covers all pages.
         if exception in dead_by_exception:
             dead_count = dead_by_exception[exception].number
         else:  # Counting has stopped before it reached this error.
@@ -233,6 +250,7 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, 
     content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
     entry, masked_payload = masked_entry(entry, consumer, content.payload, masking.sensitive)
     payload = None
+    # The payload is None if the stream no longer stores the entry. `hidden_because` is a reason to hide all of it.
     if content.payload is not None:
         payload = pretty(MASK if masking.hidden_because else masked_payload)
     traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)
