@@ -1,4 +1,9 @@
-"""Group failed stream entries by consumer group, exception class and failing line, as `errors.py` groups jobs."""
+"""
+Group failed stream entries by consumer group, exception class and failing line, as `errors.py` groups jobs.
+
+A failed entry is "dead" or "retrying". These share the filter of jobs, where `JOB_STATES` maps them to "dead" and "delayed".
+A group's *sample* is the entry that failed last, whose error message is shown for the whole group.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +87,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
             if row.ids and filter.error_group in {"", _group_id(row)}:
                 _add_to_group(groups, row)
 
-        # Every row tells how many entries the page had, and at which id it ended.
+        # Every row tells how many entries the page had (`scanned`), and its lowest id (`edge`).
         is_complete = rows[0].scanned < ROWS_PER_STATEMENT
         if is_complete or time.monotonic() >= deadline:
             return sorted(groups.values(), key=lambda group: (-len(group.ids), group.id)), is_complete
@@ -135,7 +140,7 @@ def sample_of(group: EntryGroup) -> tuple[int | None, str]:
     row = dead_entries_sql.ENTRY_SAMPLE.row(id=group.sample_id)
     if row is None:
         return None, ""
-    shared_keys = sensitive_keys(group.stream)
+    shared_keys = sensitive_keys(group.stream)  # All groups read the same payload, so mask what any of them declares.
     code = Code("entry", consumer_of(group.stream, group.group, group.handler), shared_keys)
 
     # The payload tells which values to mask. Only a dead letter has its own copy, so others are read from the stream's log.

@@ -8,6 +8,9 @@ The failing line is the innermost one of the project's own code or, if there is 
 job's code cannot be imported, a group's message is masked, unless it is the worker's explanation of missing code or a crash.
 
 A scan is limited by time and rows. If it stops early, its counts cover only what it read, and its cursor continues it.
+
+A group's *sample* is the job that failed last. To *parse* a row is to find the failing line in its traceback, which is the
+slow part of a statement.
 """
 
 from __future__ import annotations
@@ -97,7 +100,11 @@ class ErrorGroups:
         return not self.cursor
 
     def merged(self, older: ErrorGroups) -> ErrorGroups:
-        """Add the result of the continued scan. Groups that either call left out are not counted in `total`."""
+        """
+        Return this result combined with `older`, the result of continuing the scan from this one's cursor.
+
+        The new `total` counts only the groups that the two list, and not those that their `limit` or `offset` left out.
+        """
         groups = _combined([*self.groups, *older.groups])
         return replace(
             older,
@@ -130,6 +137,7 @@ class TableScan:
 
     def advance_for(self, filter: JobFilter, seconds: float) -> None:
         """Parse as many tracebacks as should fit in `seconds`, unless they are too few to be worth a statement."""
+        # `seconds_per_traceback` is the speed that the previous statement measured.
         affordable = int(PLANNED_SHARE_OF_TIME * seconds / max(self.seconds_per_traceback, 1e-9))
         min_rows = FIRST_PARSED_ROWS["retrying"] // 4
         if affordable >= min_rows:
@@ -140,11 +148,12 @@ class TableScan:
         started = time.monotonic()
         rows = errors_sql.GROUPS.rows(
             dead=self.state == "dead",
+            # Continue after the last row read. Dead letters are ordered by time (`at`) and id, delayed jobs by id alone.
             below=self.last_id,
             at=None if self.last_died_at_micros is None else EPOCH + timedelta(microseconds=self.last_died_at_micros),
             ids=None if among is None else list(among),
-            reach=MAX_READ_ROWS if among is None else len(among),
-            most=max_tracebacks,
+            reach=MAX_READ_ROWS if among is None else len(among),  # the most rows to read
+            most=max_tracebacks,  # the most of those to parse
             tasks=stored_names(filter.task),
             queue=filter.queue,
             exception=filter.exception,
@@ -171,7 +180,8 @@ class TableScan:
                 self.groups.append(group)
                 self.job_ids += row.ids
 
-        # The next rows may all match even if few of these did, so never assume a rate that was not measured.
+        # Divide by the rows that were parsed, not by all that were read, because the next rows may all match even if few
+        # of these did. The minimum keeps a statement that parsed almost nothing from making parsing seem very slow.
         parsed_rows = max(progress.parsed, FIRST_PARSED_ROWS["retrying"])
         self.seconds_per_traceback = (time.monotonic() - started) / parsed_rows
 
@@ -216,7 +226,9 @@ def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:
     scan = TableScan(state=state_of(filter.error_group))
     if not ids:
         return set()
-    if filter.or_when:  # The search has then accepted jobs that failed again after `until`. Keep them.
+    # A bulk cancellation sets `or_when`, so that its search also accepts jobs that have failed again after `until`.
+    # Applying `until` to their last failure here would drop those jobs again.
+    if filter.or_when:
         filter = replace(filter, until=None)
     scan.advance(filter, max_tracebacks=len(ids), among=ids)
     return set(scan.job_ids)
@@ -307,6 +319,7 @@ def _scans_at(cursor: str) -> list[TableScan]:
     match = CURSOR.fullmatch(cursor)
     if match is None:
         raise ValueError(problem)
+    # A finished table has no part in the cursor, which gives its id as 0.
     micros, dead_id, retrying_id = map(int, match.groups(default="0"))
     if not 0 < max(dead_id, retrying_id) <= MAX_JOB_ID or micros < MIN_CURSOR_MICROS:
         raise ValueError(problem)

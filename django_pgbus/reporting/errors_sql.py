@@ -4,6 +4,7 @@ The read-only statements that group failed jobs by their errors. Each one reads 
 `GROUPS` reads the next rows of one table: with `dead` the dead letters by (`died_at`, id), and otherwise the delayed jobs by
 id, both descending. It continues after the row that `at` and `below` name, or reads only the jobs in `ids`.
 A job's `errors` is a JSON array of {"exception", "traceback", "failed_at", ...}, so `errors -> -1` is its last error.
+It reads at most `reach` rows, and *parses* at most `most` of them, which means finding the failing line in the traceback.
 A filter that is not set is passed as NULL, '' or an empty array.
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that its columns are computed only once.
 """
@@ -11,7 +12,7 @@ A filter that is not set is passed as NULL, '' or an empty array.
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_failure
 
-# The last pattern is for file names such as "<string>".
+# Whether a frame's file is outside the project: in an installed package, the standard library or pgbus, or like "<string>".
 _IS_IN_LIBRARY = r"path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')"
 
 # Turns the frame `/srv/releases/41/shop/tasks.py", line 42, in send_invoice` into "shop/tasks.py:42 in send_invoice".
@@ -60,7 +61,8 @@ def _as_timestamp(json_value: str) -> str:
 
 # --- The parts of `GROUPS`, in the order in which they run --------------------------------------------------
 
-# `letters`: empty if `ids` are given, because `_GIVEN_LETTERS` then reads those.
+# `letters`: the dead letters of the period. It is empty if `ids` are given, because `_GIVEN_LETTERS` then reads those.
+# `candidate` says that a row is a failed job, which every dead letter is, but not every delayed job.
 _LETTERS_OF_PERIOD = """
     SELECT id, task, queue, died_at AS at, true AS candidate
     FROM pgbus_dead_letters
@@ -76,9 +78,14 @@ _BEYOND = """
     ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
 """
 
-# The index on `died_at` does not order the dead letters of one instant, and a bulk insert can create any number of those.
-# So that at most `reach` rows need sorting, three branches read the rest of the instant at which the scan stopped, the
-# instants in between, and the instant `beyond`. A row more than `reach` shows that the table has not ended.
+# The next dead letters by time and id. The index on `died_at` does not order rows with the same time, and a bulk insert can
+# create any number of those. To keep the sorting small, three branches read:
+#
+#   1. the remaining rows with the time at which the previous statement stopped (`at`),
+#   2. the rows between that time and `beyond`, the time that lies `reach` rows further on,
+#   3. the rows with the time `beyond`.
+#
+# Reading one row more than `reach` shows whether the table goes on.
 _NEXT_LETTERS = """
     (
         SELECT * FROM letters WHERE at = %(at)s::timestamptz AND id < %(below)s::bigint
@@ -111,7 +118,8 @@ _NEXT_DELAYED_JOBS = """(
 )"""
 
 # `kept`: of the next `reach` rows, up to `most` failed jobs of the filter's task and queue, for parsing.
-# The last row that was read is kept even if it is not one of those, because the next statement continues from it.
+# Those rows are `wanted`. The last row that was read is kept even if it is not wanted, because the next statement continues
+# from it. `n` numbers the rows that were read, and `final` marks the last row of the table.
 _KEPT = f"""
     SELECT id, at, n, final, wanted
     FROM (

@@ -1,9 +1,12 @@
 """
-Jobs that another library has sent, and knows by its own id.
+Show and find jobs that another task library, such as Celery, has sent through pgbus and knows by its own *external id*.
 
 A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
 `result_of(job)`, `follow(given)` and `is_sent(constraints)` in its `display` module. A *canvas* is Celery's word for a
 chain or a group of tasks.
+
+A *source* is where such a library keeps its results, and a *reading* is what a source knows about one task. To *follow* a
+result, such as Celery's `AsyncResult`, is to find its tasks, so that their status can be read.
 """
 
 from __future__ import annotations
@@ -84,7 +87,8 @@ def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
         ids_by_source[tasks.source].update(filter(_is_storable, tasks.ids))
     readings = {source: source.read(ids) if ids else {} for source, ids in ids_by_source.items()}
 
-    # If a source knows none of a result's tasks, they may not have been sent yet. Ask that about one of the final tasks.
+    # A chain sends each task only after the previous one has succeeded, so its source may know none of a result's tasks yet.
+    # For such a result, ask whether the first of its `last` tasks, which produce its value, may still be sent.
     unsent_by_source: dict[Source, set[str]] = defaultdict(set)
     for tasks in followed:
         if tasks.may_be_sent_later and readings[tasks.source].keys().isdisjoint(tasks.ids):

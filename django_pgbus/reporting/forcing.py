@@ -1,4 +1,8 @@
-"""Tell which running jobs a plain cancellation does not interrupt, so that an alarm advises what stops them."""
+"""
+Tell which running jobs can be stopped only by a forced cancellation, so that a warning about them can advise that.
+
+A plain cancellation interrupts an async task, but a sync task keeps running unless it checks `is_cancelled()`.
+"""
 
 from __future__ import annotations
 

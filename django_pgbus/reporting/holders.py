@@ -3,7 +3,8 @@ Describe the jobs that hold concurrency slots and uniqueness keys, and tell whet
 
 Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
 A key is *stuck* if due jobs are parked for it, and no job has taken it for a long time. The lease of a slot is *silent* if
-its worker has stopped renewing it.
+its worker has stopped renewing it, and *waiting* if its job waits for a worker or a retry. A key's kind (`waits_for`)
+is "semaphore" for a concurrency key, and "key" for a uniqueness key.
 """
 
 from __future__ import annotations
@@ -55,6 +56,7 @@ class Stuck:
 
     @cached_property
     def _seconds_by_key(self) -> dict[tuple[str, str], float]:
+        # A key is stuck after `age`. `reach` limits the slots and parked jobs that are read, and `limit` the keys returned.
         rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
         return {(row.waits_for, row.key): row.seconds for row in rows}
 
@@ -126,7 +128,7 @@ def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
 
 
 def stuck_for(seconds: float | None) -> str:
-    """Return the mark of a key that has been stuck for so long, or "" for None."""
+    """Return a label such as "stuck for 2 h 5 min", or "" if `seconds` is None because the key is not stuck."""
     return "" if seconds is None else gettext("stuck for %(age)s") % {"age": formatting.age(seconds)}
 
 
@@ -134,7 +136,7 @@ def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, 
     status = job_status.describe_job(job, snapshot)
     running_for = None
 
-    # A dead letter that halts its key may have kept the slot's lease of its last run.
+    # A dead letter that halts its key still has its slot, whose lease nobody renews. That must not show as "unresponsive".
     if slot and slot.lease is Lease.SILENT and job.state != "dead":
         status = replace(status, kind=StatusKind.LOST, state=_unresponsive(slot))
     elif status.kind is StatusKind.RUNNING and job.started_at:

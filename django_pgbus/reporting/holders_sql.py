@@ -85,8 +85,8 @@ _AVERAGE_RUN_TIMES = """
     GROUP BY task
 """
 
-# `stuck`: the blocking keys, apart from those whose wait has an explanation. It may be within three average runs of the
-# waiting task, or the holder is a dead letter that halts the key, or an override of 0 has paused the key.
+# `stuck`: the blocking keys whose wait has no ordinary explanation. A key is left out if the wait is no longer than three
+# average runs of the waiting task, if its holder is a dead letter that halts it, or if an override of 0 has paused it.
 # The averages are looked up in a JSON map, because the planner expects few keys and would join each one to every task.
 _STUCK = """
     SELECT blocking.*

@@ -2,7 +2,8 @@
 What the admin's job list reads besides a search (`search.py`): jobs in a useful order, their number, and the jobs of a key.
 
 A key may contain a secret. Showing the jobs of such a key to someone who has typed it would confirm a guess, so only its
-encrypted reference (`secret_keys.reference()`) finds them.
+encrypted reference (`secret_keys.reference()`) finds them. `secret_keys.resolve()` turns a reference back into its key, and
+returns any other text unchanged.
 """
 
 from __future__ import annotations
@@ -103,7 +104,11 @@ def load_jobs(ids: Sequence[int], places: Sequence[str] = stats.PLACES) -> list[
 
 
 def count_matches(filter: JobFilter, seconds: float, *, at_least: int) -> Count:
-    """Count the matching jobs for about `seconds`. The caller has seen `at_least`, which holds even after a timeout."""
+    """
+    Count the matching jobs for about `seconds`.
+
+    `at_least` is the number of matches that the caller has already seen. If the count times out, return "at_least or more".
+    """
     try:
         matches = search.count(filter, seconds=seconds, steps=COUNT_STEPS)
     except OperationalError as error:
@@ -114,7 +119,11 @@ def count_matches(filter: JobFilter, seconds: float, *, at_least: int) -> Count:
 
 
 def key_users(text: str, limit: int) -> KeyUsers:
-    """Return who holds or waits for the key that `text` spells or refers to, up to `limit` of each kind."""
+    """
+    Return who holds or waits for the key that `text` spells or refers to, up to `limit` of each kind.
+
+    If `text` spells out a key that contains a secret, the result is empty, just as for a key that does not exist.
+    """
     key = secret_keys.resolve(text)
     users = stats.at_key(key, limit)
     if key == text and users.jobs:  # The text is no encrypted reference, so it may be a guess.

@@ -7,6 +7,8 @@ Rows of different tables have different fields, so code that takes a job in any 
 
 A key is *stopped* if no job may start under it: a dead letter has halted it, an operator has paused it, or its circuit
 breaker is open.
+
+A parked job's `waits_for` is the kind of its key, such as "semaphore" or "rate". Its `due_at` is None once it is due.
 """
 
 from __future__ import annotations
@@ -99,7 +101,7 @@ class SystemSnapshot:
         )
 
     def halted_by(self, job: Any) -> bool:
-        """Return whether a dead letter halts its key."""
+        """Return whether `job` is a dead letter that halts its concurrency key."""
         return any(stopped_key.job == job.id for stopped_key in self.stopped_keys)
 
     def stop_of(self, job: Any) -> StoppedKey | None:
@@ -110,7 +112,11 @@ class SystemSnapshot:
         return None
 
     def waits_without_timeout(self, job: Any) -> bool:
-        """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
+        """
+        Return whether a workflow waits for its children, or for a message without a timeout.
+
+        Such a job is stored with a due time, but that is not when it is expected to continue, so it must not be shown.
+        """
         kind = self.awaited_step_kinds.get(job.id)
         if kind is None or job.due_at is None:
             return False
@@ -385,8 +391,9 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the first reason that keeps a parked job waiting: a stopped key, its time, a pause, or what it needs."""
     is_queue_paused = job.queue in snapshot.pauses.queues
     stop = snapshot.stop_of(job)
-    # A job that is not due waits for its time, not for the key. The exception is a stop that ends by itself (`until`):
-    # a breaker also parks jobs until a later time, and that time alone would not explain their wait.
+    # A stopped key explains the wait of a job that is due. A job that is not due waits for its own time instead, unless
+    # the stop has an end (`until`), as an open circuit breaker does. The breaker may have set that job's due time, so
+    # "not due yet" would hide the cause.
     if stop and (job.due_at is None or stop.until) and not is_queue_paused:
         return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
     if job.due_at is not None:
@@ -403,7 +410,7 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
 
 
 def stop_kind(stop: StoppedKey) -> StatusKind:
-    """Return the category of a stopped key. One that a job has stopped needs attention."""
+    """Return the category of a stopped key. If a job stops it, as a dead letter can, it needs an operator's attention."""
     return StatusKind.LOST if stop.job else StatusKind.WAITING
 
 

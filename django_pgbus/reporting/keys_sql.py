@@ -45,7 +45,7 @@ def _named_keys(table: str, order: str) -> str:
 
 def _busy_keys(rows: str, names_table: str, rank: str = "-count(*)") -> str:
     """
-    Select the keys that contain `part` from a query for slots or parked jobs. By default, the most frequent come first.
+    Select the keys that contain `part` from `rows`, a query for slots or parked jobs. `rank` is the aggregate to sort by.
 
     If a key has a name in `names_table`, that must contain `part` too. Otherwise a search would find a masked value.
     `OFFSET 0` makes PostgreSQL group the rows first, so that it compares each key only once.

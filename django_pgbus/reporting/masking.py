@@ -4,6 +4,9 @@ Mask what is stored with a job, a schedule or a stream entry: its payload, and t
 Only the code that receives a payload knows which of its values are sensitive. If this process cannot import that code,
 or the payload is malformed, the whole payload is hidden. So is the text, unless the code declares nothing sensitive.
 Stored data is untrusted and may have any structure.
+
+A job's *code* is its task, its event handler, or the consumer of its stream entry. Its *secrets* are the values of its
+sensitive arguments. They are also removed from other text, such as a traceback. None stands for secrets that are unknown.
 """
 
 from __future__ import annotations
@@ -115,7 +118,7 @@ class Codes(dict[str, Code]):
     """A cache for `code_at()`, since a failed import is slow. `scan_sql.CANDIDATES` computes the same keys."""
 
     def of(self, path: str, topic: str | None, event_id: UUID | None) -> Code:
-        """Return the code that a job runs."""
+        """Return the code that a job runs, given its `task`, `topic` and `event_id` columns."""
         if kind_of(topic) == "entry":  # The topic is "STREAM/GROUP", and each group has its own consumer.
             key = f"{topic} {path}"
         elif topic is not None or event_id is not None:  # The space tells a handler from a task with the same path.
@@ -153,9 +156,9 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
 
 def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     task = with_options(declared_task, options_in(payload))  # A job may have sensitive arguments of its own.
-    args, kwargs = masked(task, *decode(payload, typed=False))
+    args, kwargs = masked(task, *decode(payload, typed=False))  # Dates and UUIDs stay strings, to be shown as JSON.
 
-    # Another library, such as Celery, may supply the values to show for a job that it has sent.
+    # If a Celery task's arguments are opaque, or its sender has hidden them, show Celery's own reprs of them instead.
     foreign_job = external.describe(payload)
     if foreign_job and foreign_job.shown_arguments:
         args = []
@@ -235,7 +238,9 @@ class Contents:
 
     def text(self, text: str) -> str:
         """Return a traceback or a message without the secrets. Call this before shortening the text."""
-        if text and self.secrets is None:  # Any part of the text may be a secret.
+        # With unknown secrets, any part of the text may be one. Only a worker's own message, such as "The task ... cannot
+        # be imported", is known to be safe.
+        if text and self.secrets is None:
             return _own_explanation(text) or MASK
         return self._scrubber(text)
 
@@ -300,8 +305,8 @@ def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
     """
     Return the contents of the jobs of a list (any objects with an `id`) by id, using one query.
 
-    Very large payloads are not loaded. `attempts` holds only a dead letter's last error, and is never empty. The
-    contents of a job that no longer exists are hidden.
+    Very large payloads are not loaded. `attempts` always has one element: a dead letter's last error, or a blank one for
+    any other job. The contents of a job that no longer exists are hidden.
     """
     ids = [job.id for job in jobs]
     rows = job_sql.PAYLOADS.rows(ids=ids, max_bytes=MAX_PREVIEWED_BYTES) if ids else []

@@ -36,13 +36,17 @@ class LongJob:
 
 
 def long_jobs() -> list[LongJob]:
-    """Return the jobs that run unusually long, longest first. Unique jobs come before the others, as they stop others."""
+    """
+    Return the jobs that have run for `LONG_AFTER`, and for many times their task's average, longest first.
+
+    Jobs that hold a uniqueness key come before the rest, because they keep their duplicates from running.
+    """
     rows = notes_sql.LONG_JOBS.rows(age=LONG_AFTER, **queue_stats.running_params())
     if not rows:
         return []
 
     # A task without statistics has no average, so each of its jobs counts as unusual after `LONG_AFTER`.
-    average_seconds = or_empty(lambda: usual_seconds({row.task for row in rows}))
+    average_seconds = or_empty(lambda: usual_seconds({row.task for row in rows}))  # {} if the statistics are unreadable
     unusual_rows = [row for row in rows if row.seconds >= LONG_AFTER_AVERAGE_RUNS * average_seconds.get(row.task, 0.0)]
     unusual_rows.sort(key=lambda row: not row.holds_key)
     return [
@@ -75,9 +79,8 @@ def long_job_notes() -> list[str]:
 def _long_job_note(job: LongJob) -> str:
     sentences = [f"Job {job.id} of {printable(job.task)} has been running for {in_two_units(int(job.seconds))}."]
     if job.average_seconds_of_task is not None:
-        usual_time = " ".join(
-            age(job.average_seconds_of_task).split()
-        )  # with plain spaces instead of non-breaking ones
+        # `age()` has non-breaking spaces, and a note needs plain ones.
+        usual_time = " ".join(age(job.average_seconds_of_task).split())
         sentences.append(f"The task usually takes {usual_time}.")
     if job.unique_key:
         sentences.append(_fate_of_duplicates(job.unique_key))
@@ -119,8 +122,8 @@ def _retry_note(key: RetryingKey, holder: Any) -> str:
     if key.ordered:
         sentences.append("The key is ordered, so no later job may run first.")
 
-    # Never advise freeing the slots. One bad job cannot be told from an outage, in which the parked jobs would then use
-    # up their attempts.
+    # Never advise freeing the slots. The cause may be one bad job, but it may also be an outage. In an outage, the parked
+    # jobs would take the free slots, fail too, and use up their attempts.
     sentences.append(
         f"If a service is down, run `pgbus pause --key {shlex.quote(key.reference)}` until it is back, so that the jobs "
         "keep their attempts. A circuit breaker on the task does that automatically."

@@ -6,6 +6,12 @@ a table (the running jobs, a period, a batch, an event or a key, for example), t
 
 The table that holds a job is called its *place*, such as "delayed" or "dead". Each step covers a *window* of the next jobs,
 whose size is the *reach*. PostgreSQL returns the *candidates* among them, and Python checks the text and the error group.
+
+A job is *covered* once a step has passed its id. `restrictions` are the SQL parameters that confine each place to the ids
+that an index has named, such as {"dead_ids": "{7,9}", "done_ids": None}. None lets a statement read any job of that place.
+
+Text search must not reveal secrets. PostgreSQL rules out jobs by regular expressions (*patterns*) only where it can see no
+sensitive value. Python masks the other jobs, and searches them afterwards.
 """
 
 from __future__ import annotations
@@ -64,13 +70,15 @@ def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -
     """
     Return the lowest ids from `start` that match, and the id at which to continue, or None if no job is left.
 
-    The filter may not select ready or running jobs. The others are scanned in ranges of `wanted` jobs per table. A
-    range is always finished, even after `seconds`, because a scan reaches its oldest jobs last.
+    The filter must not select ready or running jobs. A `Scan` reads from the highest id down, so this takes one range of
+    ids at a time, scans all of it, and sorts the matches. `seconds` is checked only between ranges, because a scan that
+    stopped halfway would have missed the lowest ids of its range.
     """
     deadline = monotonic() + seconds
     places = sorted({STATES[state] for state in filter.states})
     ids: list[int] = []
     while True:
+        # The first id after a range of at most `rows` jobs per table, or None if all remaining jobs fit in that range.
         next_start = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
         scan = Scan(filter, before=next_start or MAX_JOB_ID, min_id=start)
         while not scan.complete:
@@ -106,7 +114,7 @@ class Scan:
         self.typed_event_id: UUID | None = None
         if filter.text and not self._jobs_with_external_id:
             self.matcher = Matcher(filter.text, phrase=filter.phrase)
-            self.typed_event_id = event_stats.find_id(filter.text)
+            self.typed_event_id = event_stats.find_id(filter.text)  # None unless the text is the id of an event
 
         self.states = _possible_states(filter)
         self.places = sorted({STATES[state] for state in self.states})
@@ -117,7 +125,11 @@ class Scan:
         self._indexes = _Indexes(filter, self.states, self.places)
 
     def run(self, wanted: int, seconds: float, steps: int | None = None) -> list[int]:
-        """Return the ids of the next `wanted` matches, or of those found in `seconds` or `steps`. Always makes progress."""
+        """
+        Return the ids of the next `wanted` matches, or of those found within `seconds` or that many `steps`.
+
+        At least one step is finished. If the first one times out, it is tried again with few rows and more time.
+        """
         deadline = monotonic() + seconds
         start = self.before
         timeout_ms = STEP_TIMEOUT_MS
@@ -147,11 +159,16 @@ class Scan:
             return None
         if id == MAX_JOB_ID:  # The end of the range below would not fit in a bigint.
             return None
-        rows = self._candidates(low=id, before=id + 1, limit=1, restrictions=self._restrictions({}, reach=0))
+        unrestricted = self._restrictions(possible_ids={}, reach=0)
+        rows = self._candidates(low=id, before=id + 1, limit=1, restrictions=unrestricted)
         return id if self._in_error_group(rows) else None
 
     def event_matches(self, limit: int) -> list[int]:
-        """Return the matching jobs of the event that the text names, among those not yet covered. This uses an index."""
+        """
+        Return the matching jobs of the event whose id is the search text, among those not yet covered. This uses an index.
+
+        There are none if the text is not an event's id, or if the filter asks for another event.
+        """
         if self.typed_event_id is None or self.filter.event not in (None, self.typed_event_id):
             return []
         return Scan(replace(self.filter, text="", event=self.typed_event_id), self.before).run(limit, STEP_SECONDS)
@@ -166,7 +183,7 @@ class Scan:
                 return
 
     def _step(self, wanted: int) -> list[int]:
-        """Cover the next range of ids, or the part of it that holds `wanted` matches."""
+        """Cover the next window and return the ids of its matches. Stop inside the window once `wanted` are found."""
         possible_ids = self._possible_ids()
         started = monotonic()
         restrictions = self._restrictions(possible_ids, self._reach)
@@ -217,7 +234,7 @@ class Scan:
         return lowest
 
     def _window(self, low: int, restrictions: dict[str, str | None]) -> Any:
-        """Count up to `reach` uncovered jobs down to `low`. Read their `number` and the oldest's id and time."""
+        """Return a row about the next `reach` jobs down to `low`: their `number`, their lowest id, and its enqueue time."""
         return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._reach, **restrictions)
 
     def _matches_from(self, low: int, wanted: int, restrictions: dict[str, str | None]) -> _StepResult:
@@ -260,7 +277,11 @@ class Scan:
         self._reach = min(max(affordable, at_least), at_most)
 
     def _candidates(self, low: int, before: int, limit: int, restrictions: dict[str, str | None]) -> list[Any]:
-        """Fetch the newest jobs with `low` <= id < `before` that meet the exact filters and may contain the text."""
+        """
+        Fetch the newest `limit` jobs with `low` <= id < `before` that meet the filter and may contain its text.
+
+        `restrictions` gives the only ids to read in each place. Without a search text, `matcher` is None.
+        """
         filter = self.filter
         matcher = self.matcher
         return scan_sql.CANDIDATES.rows(
@@ -273,11 +294,13 @@ class Scan:
             worker=filter.worker,
             since=filter.since,
             until=filter.until,
-            or_when=filter.or_when,  # An action must still find a job that has failed again since `until`.
+            # With "enqueued" or "failed", a job that entered its state after `until` still matches if it was enqueued, or
+            # first failed, in the period. A bulk cancellation thereby catches a listed job that is in a retry loop.
+            or_when=filter.or_when,
             exception=filter.exception,
             name=filter.name,
             reason=filter.reason,
-            expired=EXPIRED,
+            expired=EXPIRED,  # The archive has no column for `reason`, and marks an expired job with this note instead.
             waits_for=filter.waits_for,
             key=filter.key,
             batch=filter.batch,
@@ -288,7 +311,7 @@ class Scan:
             id=matcher.id if matcher else None,
             named_event=self.typed_event_id,
             limit=limit,
-            max_bytes=MAX_FETCHED_BYTES,
+            max_bytes=MAX_FETCHED_BYTES,  # The result ends early once its payloads and errors add up to this.
             **_where_patterns_apply(matcher.codes if matcher else Codes()),
             **restrictions,
         )
@@ -351,7 +374,12 @@ class _Indexes:
         self._period_read_at: datetime | None = None  # by the database's clock
 
     def possible_ids(self) -> IdsByPlace:
-        """Return the ids of all jobs that can match, for each place in which an index finds them."""
+        """
+        Return the ids of all jobs that can match, for each place in which an index finds them.
+
+        The first call reads the indexes. If it listed jobs by the time at which they entered a place, and several places
+        are scanned, later calls add the jobs that have moved since. Otherwise it could miss a job that dies meanwhile.
+        """
         if self._ids is None:
             self._ids = self._read()
         elif self._period_read_at is not None and len(self._places) > 1:
@@ -359,7 +387,7 @@ class _Indexes:
         return self._ids
 
     def skip_if_unread(self) -> None:
-        """Do without the indexes if reading them is what has timed out."""
+        """Call this after a timeout. If the indexes were still being read then, do without them and scan by id."""
         if self._ids is None:
             self._ids = {}
 
@@ -375,7 +403,8 @@ class _Indexes:
             if len(running_ids) < queue_stats.MAX_COUNT:
                 ids[MESSAGES] = sorted(running_ids)
 
-        # A period without a start that ends about now, as that of an action does, holds nearly every job.
+        # The indexes on time help only if the period leaves out many jobs. One that has no start and ends about now, like
+        # that of a bulk action, contains nearly every job.
         if self._filter.since or (self._filter.until and self._filter.until < datetime.now(UTC) - ABOUT_NOW):
             ids |= self._in_period(self._filter.since, self._places)
         return ids

@@ -8,6 +8,9 @@ tables in one snapshot, so a job that moves between tables is found once.
 The parameter `places` names the tables to read. `line_ids`, `delayed_ids` and so on restrict a table to the ids that
 `IN_PERIOD` or an `OF_*` statement has found in another index; NULL means no restriction. A filter that is not set is passed
 as NULL, '' or an empty array.
+
+A job's `errors` is a JSON array of its failed attempts. Its
+*code* is the task or handler that it runs, which declares the arguments that are secret.
 """
 
 from django_pgbus.postgres import Statement
@@ -63,14 +66,15 @@ def _ids_from_index(condition: str, *, index_order: str, parked_condition: str =
 OF_BATCH = _ids_from_index("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", index_order="batch_id, id")
 OF_EVENT = _ids_from_index("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", index_order="event_id, id")
 OF_EVENTS = _ids_from_index("event_id IS NOT NULL", index_order="event_id")
-# Do not use this for the archive, which has no index on the queue. That of the parked jobs is a partial index, which
-# PostgreSQL uses only if the statement repeats its condition.
+# Do not use `OF_QUEUE` for the archive, which has no index on the queue. The parked jobs have a partial index on it, which
+# PostgreSQL uses only if the statement repeats that index's condition (`PARKED_BY_QUEUE`).
 OF_QUEUE = _ids_from_index(
     "queue BETWEEN %(value)s::text AND %(value)s::text", index_order="queue", parked_condition=PARKED_BY_QUEUE
 )
 OF_WORKFLOWS = Statement(
     sql="SELECT ARRAY(SELECT DISTINCT job_id FROM pgbus_steps ORDER BY job_id LIMIT %(limit)s::int) AS ids"
 )
+# The jobs that are parked for one of these `kinds` of key, such as 'semaphore' or 'rate', and for `key` if that is given.
 OF_WAIT = Statement(
     sql="""
     SELECT ARRAY(
@@ -196,7 +200,8 @@ _ENQUEUED_OR_FIRST_FAILED_AT = """
                       #>> '{}')::timestamptz END
     FROM greatest(jsonb_path_query_first(job.errors, '$.size()')::int - job.failures, 0) AS earlier
 """
-# The job entered its state in the period. With `or_when`, it may have entered it later, if the time above is in the period.
+# The job entered its state in the period. If `or_when` is 'enqueued' or 'failed', a job that entered its state later matches
+# too, provided that it was enqueued, or first failed, in the period.
 # An action thereby still finds a job that has run and failed again since the operator saw the list.
 _MATCHES_PERIOD = f"""
     (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
@@ -244,8 +249,10 @@ _SEARCHED_MESSAGE_KEYS = """
          THEN (SELECT string_agg(key, ' ') FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive') END
 """
 
-# Even if the code declares nothing sensitive, two kinds of jobs always pass. One has \u escapes in its JSON, which the
-# patterns would miss and which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
+# For a job whose code declares nothing sensitive: whether its names, keys, errors and arguments match all `patterns`.
+# Two kinds of jobs pass unchecked, so that Python decides. One has \u escapes in its JSON, which the patterns would miss and
+# which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
+# A payload does not name its positional arguments, so the code's `parameters` ("order_id= user= ") are searched as well.
 _JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT = rf"""
     CASE
         WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
@@ -262,8 +269,9 @@ _JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT = """
     concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
     ~ ALL (%(patterns)s::text[])
 """
-# A job passes if the text is its own id or its event's. So does one whose code may have secrets, because only Python can
-# mask it and then look for the text.
+# A job passes if there is no search text, or if the text is its own id or its event's. `plain` lists the code that declares
+# nothing sensitive, and `hidden` the code that cannot be imported. A job of any other code may have secrets and always
+# passes, because only Python can mask it and then look for the text.
 _MAY_CONTAIN_TEXT = f"""
     CASE
         WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true

@@ -1,4 +1,9 @@
-"""List, count and enumerate the jobs that match a `JobFilter`."""
+"""
+List, count and enumerate the jobs that match a `JobFilter`.
+
+A `Scan` reads the jobs from the highest id down, in *steps*, until it has enough matches or its time runs out. It has then
+*covered* all ids from `scan.before` up, and is `complete` if no job is left. A *cursor* is the id below which to continue.
+"""
 
 from __future__ import annotations
 

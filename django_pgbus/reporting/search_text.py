@@ -1,9 +1,12 @@
 """
 Decide whether a job contains the search text.
 
-The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip the jobs that cannot
-match, but only for code that declares nothing sensitive. Every job of other code is fetched and masked whatever the text
-is, so the work that a search does, and therefore how far it gets in its time, does not depend on a secret.
+The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip (*preselect*) jobs by
+their stored JSON, but only if their task or handler declares nothing sensitive. All other jobs are fetched and masked,
+whatever the text is. Otherwise the speed of a search could reveal whether the text occurs in a secret.
+
+A *term* is the whole search text or one of its words. Its *readings* are the stored texts that it may stand for, such as a
+value without the quotation marks that a page shows. A job's *parts* are the masked names and values in which to search.
 
 A *pair* is an argument's name with its value. An operator types it as `order_id=42`, or copies `"order_id": 42` from a page.
 """
@@ -73,25 +76,26 @@ class Matcher:
         self.codes = Codes()
         self._whole = _Term(text)
 
+        # Copied JSON, such as `"id": 42, "user": "ann"`, is compared pair by pair, and not split at its spaces.
         is_json = text[0] in '"{' and bool(pairs_in(text))
         words = [] if is_json or phrase else _words_longest_first(text)
         self._words = [_Term(word) for word in words if word != text]
 
         self.patterns: list[str] = []
-        # JSON and escapes are stored differently from how they are typed, but any other match contains the text's end.
+        # First look for only the text's last few letters or digits, which every matching job contains. That does not hold
+        # for JSON or a text with escapes, which may be stored differently from how they are typed.
         if not is_json and "\\" not in text and (ending := _LAST_CHARACTERS.search(text)):
             # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
             self.patterns.append(_sql_pattern(ending[0]))
-        if (
-            self._words
-        ):  # All patterns must match, so each also accepts a job that has the whole text instead of the word.
+        if self._words:
+            # All patterns must match, so each also accepts a job that has the whole text instead of the word.
             self.patterns += [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
         else:
             self.patterns.append(self._whole.pattern)
 
     def matches(self, job: Any) -> bool:
         """Return whether a row of `scan_sql.CANDIDATES` contains the text."""
-        if job.id == self.id:
+        if job.id == self.id:  # The text is this job's id.
             return True
         code = self.codes.of(job.task, job.topic, job.event_id)
         parts = list(_searchable_parts(job, code))
@@ -146,6 +150,7 @@ def _arguments(code: Code, payload: MaskedPayload) -> Iterator[Part]:
 def _event_id_and_headers(stored_payload: str, payload: MaskedPayload) -> Iterator[Part]:
     if external_id := external_id_in(stored_payload):
         yield masked_key(external_id, payload.secrets)
+    # Only the values of the headers are searched, and not those that tracing adds.
     headers = [value for name, value in payload.document["headers"].items() if name not in TRACE_HEADERS]
     for part in _values_and_pairs(headers):
         # The correlation and causation headers usually hold event ids.
@@ -208,6 +213,7 @@ class _Term:
         missing_pairs = set(self._pairs)
         for part in parts:
             if not isinstance(part, tuple):
+                # A part that is not a string is an event's UUID, which a short text such as "42" would match by chance.
                 if (isinstance(part, str) or self._may_be_event_id) and self._regex.search(str(part)):
                     return True
                 continue
@@ -240,7 +246,11 @@ def _readings(text: str) -> list[str]:
 
 
 def _python_regex(text: str, readings: list[str], *, has_pairs: bool) -> re.Pattern[str]:
-    """Return an expression for any of the readings, in any case. A pair's name and value must be whole words."""
+    """
+    Return an expression for any of the readings, in any case.
+
+    A name at the text's start and a value at its end must be whole: "id=42" matches neither "old_id=42" nor "id=425".
+    """
     starts_with_name = has_pairs and text[0] not in '"{'
     ends_with_value = _ENDS_WITH_VALUE.search(text) or (has_pairs and text[-1].isalnum())
     start = _NAME_START if starts_with_name else ""
@@ -272,7 +282,7 @@ def _spellings(name: str, value: Any) -> Iterator[str]:
 
 
 def _folded(name: str, value: Any) -> tuple[str, str]:
-    """Return a pair in the form in which it is compared, which ignores case."""
+    """Return a pair as lower-case text, for comparing. A value that is nested too deeply to convert counts as ""."""
     try:
         return name.casefold(), _as_text(value).casefold()
     except RecursionError:

@@ -27,7 +27,7 @@ def stored_names(text: str) -> list[str]:
     """Return `text` and, if it is a handler's name or path, that handler's other names. Return [] for an empty text."""
     if not text:
         return []
-    autodiscover(send_signal=False)
+    autodiscover(send_signal=False)  # Tasks and handlers are declared only once the apps' modules are imported.
     view = known.view()
     task_paths = {*task_modules, *view.names("task")}
     if text in task_paths:  # A task has no other names.
@@ -51,7 +51,11 @@ def declared_names() -> set[str]:
 
 
 def _event_handler_names(text: str, view: known.View) -> set[str]:
-    """Return all names of the event handler that has this name or path, in the most current code that has one."""
+    """
+    Return the current and former names of the event handler whose name or path is `text`, or an empty set.
+
+    The most current version of the code that has such a handler decides which handler is meant.
+    """
     first_names = handler_names.first_names(view)  # All names of one handler map to the name that it had first.
     for paths in _event_handlers(view):
         name = _handler_name(text, paths)
@@ -73,7 +77,12 @@ def _handler_name(text: str, paths: Paths) -> str | None:
 
 
 def _stream_handler_paths(text: str, view: known.View) -> set[str]:
-    """Return the paths that the handler of the same consumer groups has had, apart from those of other handlers."""
+    """
+    Return the other paths of the stream handler at the path `text`, or an empty set.
+
+    A handler that moves keeps its consumer groups, so these are the paths that its groups have in other versions of the
+    code. A path is left out if a handler has it in the version in which `text` was found.
+    """
     versions = _stream_handlers(view)
     for paths in versions:
         groups = {group for group, path in paths.items() if path == text}

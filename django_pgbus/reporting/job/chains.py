@@ -60,6 +60,7 @@ def links_around(chain: links.StoredChain, members: Sequence[Any], secrets: list
     shown_links = []
     for index in range(start, end):
         id = chain.ids[index]
+        # `position` is the job's own index in the chain, and `remaining` has the tasks and arguments after it.
         later_link = chain.remaining[index - chain.position - 1] if index > chain.position else None
         if member := members_by_id.get(id):
             task = member.task
@@ -77,7 +78,7 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
     """Return a later link's arguments as `(…, 42, user="ann")`, without its own secrets or those of the shown job."""
     if secrets is None:
         return MASK
-    arguments = links.masked_arguments(link, result=None)
+    arguments = links.masked_arguments(link, result=None)  # The previous link's result is not shown here.
     if arguments is None:  # Its task cannot be imported, or its arguments cannot be read.
         return MASK
 

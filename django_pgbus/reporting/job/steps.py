@@ -3,6 +3,8 @@ Read and mask the steps of a workflow.
 
 A job's secrets are its sensitive arguments and the values of the steps that `sensitive` lists as "step:NAME". They are
 removed from every name, key and value of a step. If they are unknown, which None stands for, all of these are hidden.
+
+A *page* is up to `PAGE_SIZE` consecutive steps. A step is *awaited* if the job is suspended in it.
 """
 
 from __future__ import annotations
@@ -98,6 +100,7 @@ def read_steps(job: Any, contents: Contents, first_step: int | None) -> JobSteps
     # If the next link of a chain declares the job's result sensitive, any step may hold that result.
     hidden_steps = EVERY_STEP if links.hides_result(job.payload) else sensitive_steps
 
+    # Besides the requested page (`listed`), the rows include the awaited steps, wherever those are.
     rows_and_steps = list(zip(rows, _masked_steps(rows, secrets, hidden_steps), strict=True))
     return JobSteps(
         total=rows[0].total,
@@ -111,7 +114,7 @@ def groups_around(
     job_id: int, page: JobSteps, argument_secrets: list[Any] | None, until: datetime
 ) -> list[stats.StepGroup]:
     """Return the steps before and after a page, in about `STEP_GROUPS` groups. Unfinished ones last until `until`."""
-    if len(page.steps) == page.total:
+    if len(page.steps) == page.total:  # The page has all steps.
         return []
     pages_per_group = math.ceil(page.total / (PAGE_SIZE * STEP_GROUPS))
     groups = stats.groups(
@@ -155,7 +158,7 @@ def _masked_steps(
     for row in rows:
         has_value = row.size is not None
         is_hidden = has_value and (secrets is None or row.name in hidden_steps)
-        size = 0 if is_hidden else row.size
+        size = 0 if is_hidden else row.size  # The real size would tell the length of a secret.
         yield ShownStep(
             number=row.position,
             name=mask_name(row.name),
@@ -186,7 +189,8 @@ def masked_value(stored: str, scrub: Scrubber) -> Any:
     """
     Return the stored value of a step or a job as masked JSON, or the mask if it is malformed.
 
-    If it contains values such as dates, a list of their types follows the JSON. They stay the strings that are stored.
+    A value that contains dates or the like is stored as JSON, a separator, and a list of their types. If the whole text is
+    not JSON, that list is cut off, and the dates are shown as the strings that are stored.
     """
     without_types = stored.rpartition(RESULT_SEPARATOR)[0]
     for text in (stored, without_types):

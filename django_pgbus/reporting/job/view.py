@@ -6,6 +6,10 @@ They are removed from its result and from every name, key and value of a step. I
 of these are hidden. `masking.py` has the rules for the payload and the errors.
 
 A *foreign* job was sent by another library, such as Celery, which may have its own id for it and store its result.
+A *canvas* is a Celery chain or group, and the jobs of a chain or canvas are its *members*.
+
+`JobView` inherits from `Contents`: `code` is the job's task or handler, `secrets` are the values of its sensitive arguments
+(None if unknown), `hidden` says that its payload cannot be shown, and `text()` removes the secrets from a text.
 """
 
 from __future__ import annotations
@@ -202,7 +206,11 @@ def read_job(id: int, step: int | None = None) -> JobView | None:
 
 
 def job_to_show(external_id: object) -> int | None:
-    """Return the newest job with an external id. For a canvas without such a job, return its failed or newest member."""
+    """
+    Return the id of the job to show for another library's id, or None if there is none.
+
+    That is the newest job with this id. If the id is that of a canvas, it is the member that failed, or else the newest.
+    """
     if ids := external.find_jobs(external_id):
         return ids[0]
     members = chains.read_members(external.canvas_jobs(external_id))
