@@ -195,6 +195,7 @@ def _declares_tasks() -> bool:
     from django_pgbus.compat import Task
     from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 
+    # Most management commands do not import the `tasks` modules, because that can be slow.
     if is_worker() or checks_import_tasks():
         autodiscover(["tasks"], send_signal=False)
 
@@ -217,6 +218,7 @@ def _declarations() -> Iterator[CheckMessage]:
         text = f"{module} cannot be imported: {type(error).__name__}: {error}"
         # The machine that runs `migrate` or `collectstatic` may lack a library that only the workers need.
         may_lack_library = isinstance(error, ImportError | OSError)
+        # That is only a warning there. It is an error in a worker, and in `check`, `runserver` and `shell`.
         if is_worker() or checks_import_tasks() or not may_lack_library:
             yield Error(text, hint="Fix the import error. Until then, workers do not start.", id="pgbus.E015")
         else:
@@ -227,12 +229,13 @@ def _declarations() -> Iterator[CheckMessage]:
 
 
 def _task_modules() -> Iterator[CheckMessage]:
+    """Import each app's `tasks` and `schedules`, and warn about each module that fails."""
     if _lacks_tasks_api():
         return
     from django_pgbus.schedules.registry import MODULES
     from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks
 
-    if not checks_import_tasks():
+    if not checks_import_tasks():  # Most management commands skip these imports, which can be slow.
         return
     for module, error in autodiscover(MODULES, send_signal=False).items():
         yield Warning(
@@ -321,7 +324,11 @@ def _hidden_models() -> Iterator[CheckMessage]:
 
 
 def _hidden_in_shell_plus(our_apps: set[AppConfig]) -> Iterator[CheckMessage]:
-    """Check the names that `shell_plus` imports. By default, it keeps the model whose module is last in the alphabet."""
+    """
+    Check the names that `shell_plus` imports. By default, it keeps the model whose module is last in the alphabet.
+
+    `our_apps` are the installed pgbus apps. A project's model is hidden if a pgbus model gets its name in the shell.
+    """
     default_resolver = "django_extensions.collision_resolvers.LegacyCR"
     try:
         app_name = import_string("django_extensions.management.shells.get_app_name")
@@ -348,7 +355,12 @@ def _hidden_in_shell_plus(our_apps: set[AppConfig]) -> Iterator[CheckMessage]:
 
 
 def _shell_plus_candidates(app_name: Callable[[str], str]) -> dict[str, dict[str, Any]]:
-    """Return {name: {dotted path: model}} for the models that `shell_plus` loads, in its order."""
+    """
+    Return {name: {dotted path: model}} for the models that `shell_plus` loads, in its order.
+
+    `name` is the model's variable in the shell. `app_name` is the function with which `shell_plus` turns a module's path,
+    such as "shop.models", into the app's name in its settings.
+    """
     skipped = set(getattr(settings, "SHELL_PLUS_DONT_LOAD", ()))
     aliases = getattr(settings, "SHELL_PLUS_MODEL_ALIASES", {})
     prefixes = getattr(settings, "SHELL_PLUS_APP_PREFIXES", {})
@@ -449,6 +461,7 @@ def _routing() -> Iterator[CheckMessage]:
 
 
 def _tenant_apps() -> Iterator[CheckMessage]:
+    """With django-tenants, check that no pgbus app gets its tables in each tenant's schema."""
     from django_pgbus.postgres.tenants import has_tenants, public_schema
 
     if not has_tenants(connections[database()]):
@@ -504,7 +517,7 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
         options = pool if isinstance(pool, dict) else {}
         size = options.get("max_size") or options.get("min_size", 4)  # psycopg_pool's default
         budget = ConnectionBudget(threads=get_settings().THREADS, streams=default_streams())
-        if size < budget.for_handlers:
+        if size < budget.for_handlers:  # what the job threads and the consumer groups of one process need
             yield Warning(
                 f"The pool of {alias!r} has at most {size} connections, but a worker process runs {budget.threads} job "
                 f"threads and {budget.groups} consumer group(s). Jobs could time out waiting for a connection.",

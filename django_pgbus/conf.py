@@ -398,6 +398,7 @@ def _number(value: Any, kind: str, low: float | None) -> Any:
 
 
 def _paths(value: Any) -> tuple[str, ...]:
+    """Validate a list of dotted paths, and return them in their order without duplicates."""
     if not isinstance(value, (list, tuple)):
         raise TypeError(f"must be a list of dotted paths, not {short_repr(value)}.")
     for path in value:

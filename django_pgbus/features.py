@@ -40,7 +40,7 @@ def installed() -> list[AppConfig]:
 def modules(name: str) -> tuple[ModuleType, ...]:
     """Import and return the module called `name` of every feature that has one."""
     # Until Django has loaded all apps, the list of packages may be incomplete, and must not be cached.
-    packages = _packages() if apps.apps_ready else _packages.__wrapped__()
+    packages = _packages() if apps.apps_ready else _packages.__wrapped__()  # `__wrapped__` bypasses the cache.
     return _modules(name, packages)
 
 

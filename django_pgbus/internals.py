@@ -24,8 +24,8 @@ class Internal(NamedTuple):
     """A private attribute of another library."""
 
     name: str  # such as "logging:_lock"
-    harm_if_missing: str
-    read_from_instance: Callable[[], object] | None = None
+    harm_if_missing: str  # completes the sentence "Without it, ..." in the message
+    read_from_instance: Callable[[], object] | None = None  # tests for the attribute if `name` cannot be imported
     remedy: str = "Upgrade django-pgbus, or install a version of Python and Django that it supports."
 
 

@@ -15,7 +15,7 @@ thread releases such locks when a shielded call begins or is broken off, and whe
 Loguru and structlog are shielded too, but their locks have no owner, so a thread cannot tell whether to release one. Only
 the oldest of their calls is broken off, because a later one may be waiting for a lock and would keep it.
 
-`execution/timeouts.py` decides which job to interrupt, and when.
+`execution/timeouts.py` decides which job to interrupt, and when. The *sender* is the thread that then calls `send()`.
 """
 
 from __future__ import annotations
@@ -68,7 +68,12 @@ _in_log_library: Final[dict[int, None]] = {}  # the threads in a call of Loguru 
 
 
 def send(thread: int, exception: type[BaseException], raise_in: RaiseIn) -> None:
-    """Raise `exception` in a thread as soon as it is outside a shielded call. This replaces a deferred interrupt."""
+    """
+    Raise `exception` in a thread as soon as it is outside a shielded call. This replaces a deferred interrupt.
+
+    `raise_in` is the function that raises an exception in another thread. If the thread is in a shielded call, the
+    interrupt stays in `_deferred`, and the thread raises it itself when that call ends.
+    """
     with _Sending.lock:
         _deferred[thread] = _Deferred(exception, raise_in, time.monotonic() + MAX_DELAY_SECONDS)
         if thread not in _shielded:
@@ -113,7 +118,7 @@ def shielded(function: Callable[P, T]) -> Callable[P, T]:
     @wraps(function)
     def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
         thread = threading.get_ident()
-        if thread in _shielded:
+        if thread in _shielded:  # This call is nested in another shielded call, which will raise the interrupt.
             return function(*args, **kwargs)
         try:
             try:
@@ -152,7 +157,7 @@ def _in_order(function: Callable[P, T]) -> Callable[P, T]:
     @wraps(function)
     def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
         thread = threading.get_ident()
-        if thread in _in_log_library:
+        if thread in _in_log_library:  # A nested call keeps the place of the outer one.
             return function(*args, **kwargs)
         try:
             _in_log_library[thread] = None
@@ -176,13 +181,18 @@ def _decorate_as(library: str, decorator: Callable[..., object], function: Calla
 
 
 def _wait_for_sender(thread: int) -> None:
-    """Receive the exception, if any, from a sender that has read `_shielded` before this thread changed it."""
+    """
+    Wait until a sender that is interrupting this thread has finished, so that its exception arrives here.
+
+    The sender may have read `_shielded` just before this thread changed it, and so may still act on the old value.
+    """
     if thread in _deferred:
         with _Sending.lock:
             pass
 
 
 def _raise_deferred(thread: int) -> None:
+    """Raise the interrupt that was deferred during the calling thread's shielded call, if it is still pending."""
     with _Sending.lock:
         deferred = _deferred.pop(thread, None)
         if deferred is None:  # The sender has raised it.

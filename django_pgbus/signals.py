@@ -137,6 +137,7 @@ def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
 
 
 def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
+    """Return the exception to log for a receiver's `error`, which may quote a secret of the job in `named`."""
     for mask in receiver_error_masks:
         error = mask(error, named)
     return error
@@ -144,6 +145,7 @@ def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
 
 @shielded  # Log lines are written by receivers, and an interrupt must not be taken for a receiver's error.
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
+    """Call the receivers with the signal's arguments `named`. Return each receiver with its response or exception."""
     responses = []
     senders_error = sys.exception()
     for receiver in receivers:
@@ -169,7 +171,11 @@ async def _await_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
 def _failed(
     receiver: Any, named: dict[str, Any], error: BaseException, senders_error: BaseException | None
 ) -> BaseException:
-    """Report a receiver's error and return it."""
+    """
+    Report a receiver's error and return it. `named` has the signal's arguments.
+
+    `senders_error` is the exception that the sender was handling when it sent the signal, if any. It is not logged.
+    """
     name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
     _cut_context(error, senders_error)
     reported_error = error

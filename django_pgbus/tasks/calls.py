@@ -82,7 +82,11 @@ def require_context(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any
 
 
 def suggest_awaiting(error: Exception, name: str, instead: str) -> None:
-    """Replace the message of Django's SynchronousOnlyOperation, which names neither the call nor its async version."""
+    """
+    Replace the message of Django's SynchronousOnlyOperation, which names neither the call nor its async version.
+
+    `name` is the function that was called, such as "enqueue", and `instead` is the call to await in its place.
+    """
     error.args = (
         f"{name}() queries the database, so it cannot be called from an async context. Use `await {instead}`.",
     )

@@ -108,16 +108,22 @@ def check_rules() -> Iterator[CheckMessage]:
 
 
 def _check_key_function(task: AnyTask, rule: Rule) -> Iterator[CheckMessage]:
-    """Yield a warning if the rule's key function could fail, or get the wrong argument, in a valid call of the task."""
+    """
+    Yield a warning if the rule's key function could fail, or get the wrong argument, in a valid call of the task.
+
+    The key function is the `key=` of a rule such as `@limits_concurrency`. It is called with the task's arguments.
+    """
     if not callable(rule.key):
         return
     key_signature = key_arguments.signature_of(rule.key)
     if key_signature is None:
         return
     task_signature = key_arguments.signature_of_task(task)
+    # A default that differs from the task's is harmless if the function never reads that parameter, so hide it.
     key_signature = key_source.align_unused_defaults(rule.key, key_signature, task_signature)
 
     # Under a decorator that may add or consume arguments, callers may pass other arguments than the function takes.
+    # `candidates` are the signatures that they may have to follow. Without such a decorator, there are none.
     if candidates := key_decorators.candidate_signatures(task):
         if not key_decorators.is_certain(key_signature, task_signature, candidates):
             remedy = key_decorators.remedy(key_signature, task_signature, candidates)

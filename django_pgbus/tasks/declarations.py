@@ -7,6 +7,9 @@ A `Declaration` has a module and *terms*, which are JSON. There are three kinds:
     TASKS       the task's path      its rules, such as {"limit": {"key": true, "to": 4, ...}}
     SIGNATURES  the task's path      its parameters
     MODULES     the module's name    the queues of its tasks, such as {"queues": ["default"]}
+
+A rule that is declared without a key uses the task's *default key*. That is its *first path*: the one that it had before
+any rename, so that jobs from before and after the rename share the key.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ def _imported_tasks() -> dict[str, str]:
 def _terms(rule: Any) -> dict[str, Any]:
     """Return the terms of a `Rule` as a job stores them. "key" is False if the rule uses the task's default key."""
     # A debounce rule, which merges calls, is not stored with jobs. Any other is bound to a dummy key and name.
-    terms = {} if rule.merges_calls else rule.bind("", "").terms()
+    terms = {} if rule.merges_calls else rule.bind(key="", name="").terms()
     return {**terms, "key": rule.key is not None}
 
 
@@ -77,7 +80,8 @@ def _declared_modules() -> dict[str, Declaration]:
     """
     Return the queues of each module's tasks. An app's `tasks` is listed even if it has none, to show that they are gone.
 
-    Each `Declaration` has "" as its own module, which keeps it out of the hash in `Release.core`.
+    `migrate` and the workers of the same code may import different modules, but must get the same hash in `Release.core`.
+    That hash skips a `Declaration` whose module is "", so these have that module.
     """
     app_task_modules = (f"{app.name}.tasks" for app in apps.get_app_configs())
     queues: dict[str, set[str]] = {module: set() for module in app_task_modules if module in sys.modules}

@@ -1,4 +1,8 @@
-"""The key of a rule that has no key function: the task's first path, which a rename does not change."""
+"""
+Find a task's *default key*, which a rule uses if it was declared without a key.
+
+It is the task's first path: the one that it had before any rename. Jobs from before and after a rename thus share the key.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +33,12 @@ def prepare(task: AnyTask) -> None:
 
 def meant_by(key: str, option: str | None = None) -> str:
     """
-    Return the default key of the task whose path is `key`, or else `key`.
+    Return the key that a user means by `key`. A task's path stands for that task's default key, and any other for itself.
 
-    With `option`, the task's rule of that kind must use the default key. Nothing is imported for a key that is not the path
-    of a known task, because keys may come from users.
+    Say `shop.tasks.bill` was renamed to `shop.tasks.charge`. The new path then gives "shop.tasks.bill", but only if a rule
+    of the task uses the default key. `option`, such as "limit", names the one rule to consider.
+
+    Nothing is imported for a key that is not the path of a known task, because keys may come from users.
     """
     if isinstance(key, StoredKey):  # It was read from the database, so it is a key already.
         return key

@@ -23,7 +23,7 @@ _MISSPELLING_SIMILARITY: Final = 0.8  # as difflib measures it, from 0 to 1
 
 
 def problem(key_signature: Signature, task_signature: Signature) -> str | None:
-    """Return how a key function goes wrong for a valid call of a task, as words that follow "it", or None."""
+    """Describe the key function's first mistake, or return None. The text follows "it", as in "needs 'c', which ..."."""
     if wrong_call := _wrong_call(key_signature, task_signature):
         return wrong_call
     if name := next(names_with_other_default(key_signature, task_signature), None):
@@ -37,14 +37,14 @@ def _wrong_call(key_signature: Signature, task_signature: Signature) -> str | No
     task_is_variadic = bool(names_of(task_signature, *VARIADIC))
     for args, kwargs in _sample_calls(task_signature, shared_names):
         key_call = try_bind(key_signature, args, kwargs)
-        if key_call is not None:
+        if key_call is not None:  # The function accepts this call as it is written.
             # In a sample call, each value is the name of the task's parameter, so a swap shows as another name.
             for name in shared_names:
                 value = key_call.arguments.get(name, name)
                 if value != name:
                     return f"names {name!r}, but gets {value!r} there if that is passed by position"
         elif not task_is_variadic:  # Through *args or **kwargs, real callers may pass what the sample lacks.
-            try:
+            try:  # pgbus would pick the arguments by name, which fails if a required one is unknown.
                 fit(key_signature, task_signature.bind(*args, **kwargs))
             except TypeError as error:
                 return str(error)

@@ -22,7 +22,11 @@ _log: Final[logging.Logger] = task_signals.logger
 
 
 def _if_unpatched(method: Any) -> Any:
-    """Return `method` if it is the logging module's original, else None. A wrapper can copy its name but not its code."""
+    """
+    Return `method` if it is the logging module's original, or None if a library has replaced it.
+
+    A wrapper can copy the original's name, so this compares the file in which the code was defined.
+    """
     logging_file = logging.Logger.getEffectiveLevel.__code__.co_filename  # Any unpatched method would do.
     return method if type(method) is FunctionType and method.__code__.co_filename == logging_file else None
 

@@ -70,7 +70,7 @@ def imported(path: str, kind: str) -> Any:
             target: Any = import_module(module_name)
         except ModuleNotFoundError as error:
             lacks_module_or_parent = error.name is not None and f"{module_name}.".startswith(f"{error.name}.")
-            if lacks_module_or_parent:
+            if lacks_module_or_parent:  # The last name may be a class instead of a module, so try a shorter path.
                 continue
             raise  # The module exists, but one of its own imports is missing.
         for name in names[module_length:]:
@@ -139,7 +139,11 @@ def as_worker() -> Iterator[None]:
 
 
 def checks_import_tasks() -> bool:
-    """Return whether the system checks import the task modules. Most commands skip this, because it can be slow."""
+    """
+    Return whether the system checks import the task modules.
+
+    That can be slow, so among the management commands only three do it. Other programs, such as pytest, do it too.
+    """
     command = sys.argv[1] if len(sys.argv) > 1 else ""
     is_management_command = command in get_commands()
     return not is_management_command or command in {"check", "runserver", "shell"}

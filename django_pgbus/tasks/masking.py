@@ -60,6 +60,7 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
 
     masked_kwargs = {}
     for name, value in kwargs.items():
+        # `sensitive=("options",)` covers every keyword that ends up in `**options`.
         is_in_sensitive_kwargs = parameters.var_keyword in sensitive and name not in parameters.names
         masked_kwargs[name] = MASK if name in sensitive or is_in_sensitive_kwargs else value
     return masked_args, masked_kwargs
@@ -92,7 +93,12 @@ def _defaults_of(func: Callable[..., Any]) -> list[tuple[str, Any]]:
 def receiving_secrets(
     task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any], scrub: Callable[[str], str]
 ) -> tuple[str, ...]:
-    """Return the parameters whose values contain something that `scrub` masks. "*" stands for those of unknown name."""
+    """
+    Return the names of the task's parameters to which this call passes a secret, so that the new job can mask them too.
+
+    `scrub` masks the caller's secrets in a string, so a value that it changes contains one. "*" in the result stands for a
+    positional argument whose parameter is unknown, as it is if `task` is None.
+    """
     names = [""] * len(args)
     if task is not None:
         names = parameters_of(task.func, task.takes_context).names_by_position(len(args))

@@ -58,7 +58,11 @@ def validate(task: AnyTask) -> None:
 
 
 def _uses_pgbus(task: AnyTask) -> bool:
-    """Return whether the task's backend is a PgbusBackend, which this module cannot import."""
+    """
+    Return whether the task's backend is a PgbusBackend.
+
+    This module cannot import that class, so it recognizes it by its task class, which has the field `on_failure`.
+    """
     return hasattr(task.get_backend().task_class, "on_failure")
 
 
@@ -66,7 +70,11 @@ def _uses_pgbus(task: AnyTask) -> bool:
 def _misfit(
     func: Callable[..., Any], context_count: int, failure_func: Callable[..., Any], failure_context_count: int
 ) -> str | None:
-    """Return why `failure_func` refuses a call that `func` accepts, or None. A count is 1 with `takes_context`, else 0."""
+    """
+    Return why `failure_func` refuses a call that `func` accepts, or None if it accepts them all.
+
+    Each count is the number of leading arguments that the worker adds for that function: 1 with `takes_context`, else 0.
+    """
     parameters = _parameters(func)[context_count:]
     variadic_parameters = [parameter for parameter in parameters if parameter.kind in _VARIADIC]
     if variadic_parameters and hasattr(func, "__wrapped__"):
@@ -86,7 +94,12 @@ def _misfit(
 
 
 def _sample_calls(parameters: list[Parameter]) -> Iterator[tuple[int, list[str]]]:
-    """Yield each number of positional arguments twice: with the fewest keywords that complete the call, and the most."""
+    """
+    Yield calls to try, as (number of positional arguments, names of the keywords).
+
+    Each number comes twice: with only the required keywords, and with all. For `(a, b=1)`, the first two calls are
+    (0, ["a"]) and (0, ["a", "b"]).
+    """
     most_positional = sum(parameter.kind in _BY_POSITION for parameter in parameters)
     for positional_count in range(most_positional + 1):
         remaining = [parameter for parameter in parameters[positional_count:] if parameter.kind in _BY_NAME]
@@ -103,10 +116,12 @@ def described(task: AnyTask | None) -> FailureTask | None:
     failure_task = task_of(task)
     if task is None or failure_task is None:
         return None
-    options: dict[str, Any] = to_store(failure_task, failure_task.run_after)
+    # These are `expires`, and the options that using() has changed.
+    options: dict[str, Any] = to_store(failure_task, due=failure_task.run_after)
     if sensitive := _inherited_secrets(task, failure_task):
         options["sensitive"] = sensitive
-    # The worker that claims the job binds its rules, so that no key function runs in the transaction that ends a job.
+    # UNBOUND_RULES tells the worker that claims the failure task's job to compute the keys of its rules. That way, no key
+    # function runs in the transaction that ends the failed job.
     requires = frozenset({UNBOUND_RULES} if getattr(failure_task, "rules", ()) else ())
     constraints = Constraints(requires=requires, on_failure=described(failure_task))  # It may have a failure task too.
     return FailureTask(
@@ -121,7 +136,12 @@ def described(task: AnyTask | None) -> FailureTask | None:
 
 
 def _inherited_secrets(task: AnyTask, failure_task: AnyTask) -> list[str]:
-    """Return the parameters of `failure_task` to mask, or ["*"] for all if a secret may arrive under another name."""
+    """
+    Return the parameters of `failure_task` to mask, because it gets the sensitive arguments of `task`.
+
+    If the two have different parameters, a secret may arrive under another name. The result is then ["*"], for all of them.
+    """
+    # An entry such as "step:charge" names a workflow step, not an argument.
     names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(STEP_PREFIX)]
     if not names:
         return []

@@ -47,7 +47,7 @@ def restore_method(task: Any, name: str) -> None:
 def replacement(task: Any, name: str) -> Callable[..., Any] | None:
     """Return what replaces this method on `task`, or else on another copy of the same task, or None."""
     candidates = list(patched.values())
-    if id(task) in patched:
+    if id(task) in patched:  # Its own replacement takes precedence over those of its copies.
         candidates.insert(0, task)
     for candidate in candidates:
         is_same_task = candidate.func is task.func
@@ -60,6 +60,7 @@ def replacement_on_copy(task: Any, name: str) -> Callable[..., Any] | None:
     """
     Return the replacement on another copy of `task`, which the real method must call instead, or None.
 
-    If `task` has a replacement of its own, then a spy has called the real method, which must run.
+    The real methods call this. If `task` itself has a replacement and the real method still runs, the replacement has
+    called it, as `mock.patch.object(..., wraps=...)` does. The result is then None, so that the call does not loop.
     """
     return None if name in vars(task) else replacement(task, name)

@@ -31,7 +31,12 @@ class Definitions:
         self._first: dict[str, _Definition] = {}
 
     def add(self, path: str, handler: Callable[..., Any], *, is_first: bool) -> None:
-        """Record a declaration. `is_first` says that the registry has none at this path, as after a test's cleanup."""
+        """
+        Record that a handler was declared at this path.
+
+        `is_first` says that the caller's registry has no handler there, as after a test's cleanup. An earlier record is then
+        outdated, and is replaced.
+        """
         function = inspect.unwrap(handler)
         first = None if is_first else self._current(path)
         if first is None:

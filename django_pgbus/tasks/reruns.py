@@ -29,15 +29,23 @@ def call_of(job: JobDetails) -> int:
 
 
 def calls_rerun_since(jobs: Sequence[JobDetails], since: datetime, last_id: int) -> set[int]:
-    """Return those calls of the jobs that have been run again since that time, when `last_id` was the highest id."""
-    # The statement reads only the jobs above an id. `last_id` is 0 if it is unknown, but no rerun is older than its call.
+    """
+    Return the ids of those calls of `jobs` that have been run again since the time `since`.
+
+    `last_id` is the highest job id at that time, or 0 if it is unknown.
+    """
+    # To save work, the statement reads only the jobs above an id. A rerun always has a higher id than its call's first job.
     oldest_call = min(map(call_of, jobs))
     reruns = _reruns(sql.RERUNS_AFTER, jobs, last_id=max(last_id, oldest_call))
     return {rerun.first for rerun in reruns if rerun.at >= since.timestamp()}
 
 
 def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
-    """Return those calls of the jobs that one of the earlier finished jobs with these ids has made too."""
+    """
+    Return the ids of those calls of `jobs` that an earlier finished job, whose id is in `ids`, has made too.
+
+    Say `jobs` has job 12, which makes call 7. The result has 7 if `ids` has job 7 itself, or its rerun 9.
+    """
     # No earlier job can have made the call of a job that is not a rerun.
     rerun_jobs = [job for job in jobs if call_of(job) != job.id]
     if not rerun_jobs or not ids:
@@ -50,7 +58,9 @@ def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
 @contextmanager
 def one_request_at_a_time(seen: datetime) -> Iterator[None]:
     """
-    Keep other requests for the confirmation that was shown at `seen` waiting during the block.
+    Hold a lock during the block, so that the requests from one confirmation page of "Run again" run one after another.
+
+    `seen` is the time at which that page was shown, and identifies it.
 
     An operator may reload a page while its request is still enqueueing. The second request must wait to see those reruns,
     or it would enqueue them too.
@@ -74,11 +84,16 @@ def one_request_at_a_time(seen: datetime) -> Iterator[None]:
 
 
 def _reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:
-    """Run a statement that returns the payloads of the reruns of the jobs' calls, and return the mark in each."""
+    """
+    Run a statement that finds the reruns of the jobs' calls, and return what each one's payload says about it.
+
+    That includes `first`, the id of its call, and `at`, the time of the rerun. `params` are the statement's other
+    parameters, which limit the jobs that it reads.
+    """
     rows = statement.rows(
         tasks=list({job.task for job in jobs}),
         first_ids=[str(call_of(job)) for job in jobs],
-        pattern=document.FIRST_JOB_PATTERN,
+        pattern=document.FIRST_JOB_PATTERN,  # a regular expression that extracts `first` from a payload
         **params,
     )
     return [rerun for row in rows if (rerun := document.rerun_in(row.payload))]

@@ -124,7 +124,11 @@ def _task_error(error: Exception) -> TaskError:
 
 
 def final_error(reason: str, errors: str | None = None) -> TaskError:
-    """Return the last error of a job that was "cancelled", has "expired", or has "failed" with these stored errors."""
+    """
+    Return the last error of a job that has ended without success. `reason` is "cancelled", "expired" or "failed".
+
+    `errors` is the job's column of that name, which only "failed" needs.
+    """
     if reason == "expired":
         return _task_error(JobExpired())
     if reason != "failed":
@@ -159,7 +163,7 @@ def stored(row: Any, alias: str) -> AnyTaskResult:
         if row.note == EXPIRED:
             result.errors.append(final_error("expired"))
         elif not row.note and not failures.ends_with(stacks.CANCELLED_EXCEPTION):
-            # Only a forced cancellation may have stored an error of its own, which says where the job was.
+            # A forced cancellation may have stored this error already, with the place at which it stopped the job.
             result.errors.append(final_error("cancelled"))
     elif row.state == "succeeded":
         internals.require(internals.RETURN_VALUE)  # This raises if Django no longer has the private attribute.
@@ -256,9 +260,10 @@ class History:
 
     def crashes(self, attempts: int) -> History:
         """
-        Return the crashes among the job's `attempts` used attempts, as far as they are still stored.
+        Return the stored attempts in which the job's worker was lost. `attempts` is the job's current count of attempts.
 
-        Older entries are from before a redrive, or before a workflow's latest step. Both restart the count of attempts.
+        Only that many of the latest entries are considered. Older ones are from before a redrive, or before a workflow's
+        latest step, which both restart the count.
         """
         if attempts <= 0:
             return History()

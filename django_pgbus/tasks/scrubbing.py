@@ -3,6 +3,9 @@ Mask secrets in a string, such as a traceback, in linear time.
 
 A secret is recognized in three forms: verbatim, escaped (repr, JSON, HTML, SQL) or encoded (URL, Base64, hexadecimal).
 Fragments of a long secret are masked too, because exceptions often quote only the beginning of a value.
+
+A *form* is a secret as it is or with one kind of escaping. Forms are indexed in *pieces* of up to 32 characters, and a
+*span* is the (start, end) of a match in the text. To *fold* a string is to put it in lower case.
 """
 
 from __future__ import annotations
@@ -68,9 +71,8 @@ class Scrubber:
 
     def _spans(self, text: str) -> Iterator[tuple[int, int]]:
         """Yield (start, end) for each secret or fragment in `text`. The spans may overlap."""
-        lengths_by_prefix = (
-            self._piece_lengths_by_prefix
-        )  # The loop reads it for every character, and a local is faster.
+        # The loop reads this for every character, and a local is faster.
+        lengths_by_prefix = self._piece_lengths_by_prefix
         resume_at = 0
         for position in range(len(text)):
             prefix = text[position : position + MIN_SECRET_LENGTH]
@@ -89,7 +91,7 @@ class Scrubber:
         """Return the span of the piece at `start`, extended into its neighbouring pieces as far as the text agrees."""
         end = start + len(piece)
         form, offset = self._form_and_offset_by_piece[piece]
-        if len(form) <= _PIECE_LENGTH:
+        if len(form) <= _PIECE_LENGTH:  # The piece is the whole form, and has no neighbours.
             return start, end
         text_before = text[max(0, start - _PIECE_LENGTH) : start]
         form_before = form[max(0, offset - _PIECE_LENGTH) : offset]
@@ -113,7 +115,12 @@ class Scrubber:
         return "".join(parts) + text[masked_until:]
 
     def _mask_url(self, match: re.Match[str]) -> str:
-        """Mask secrets in a URL-encoded word. The word is decoded, since libraries escape different characters."""
+        """
+        Return a URL-encoded word with its secrets masked, or unchanged if it has none.
+
+        Libraries escape different characters, so the word is decoded instead of the secrets being encoded. A "+" may be a
+        plus or a space, so both decodings are tried.
+        """
         for decode in (unquote, unquote_plus):
             word = match[0]
             for _ in range(_MAX_URL_DECODINGS):
@@ -182,7 +189,7 @@ def _common_length(left: str, right: str) -> int:
 def _forms(secret: str) -> set[str]:
     """Return the secret and its commonly escaped forms."""
     forms = {secret, secret.strip()}
-    if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):
+    if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):  # Otherwise every escaped form would equal the secret.
         forms = {form for text in forms for form in _escaped(text)}
         # Also mask each line separately, because tracebacks of exception groups indent the lines of a message.
         forms.update(line for line in map(str.strip, secret.splitlines()) if len(line) >= _MIN_LINE_LENGTH)
@@ -242,6 +249,11 @@ def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
 
 
 def _masked_key(folded_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
+    """
+    Return `key` with its secrets masked. `key_masker()` prepares the other arguments.
+
+    `folded_secrets` has the secrets in lower case, and `joined_secrets` has the same in one string.
+    """
     secret_indexes = _secret_indexes(_fold(key), folded_secrets, joined_secrets)
     if secret_indexes:
         parts = []
