@@ -32,6 +32,8 @@ def terms_of(signature: Signature, *, takes_context: bool) -> Terms:
     For `def send(user, *, force=False)`, that is:
 
         {"parameters": [["user", 1, true], ["force", 3, false]], "context": false}
+
+    Each parameter is [name, index in `_PARAMETER_KINDS`, whether it is required].
     """
     parameters = []
     for parameter in signature.parameters.values():

@@ -3,6 +3,9 @@ Build the declarations of the stored releases from the differences between them.
 
 Renames and the wait for missing code also depend on releases that are long gone. But a deploy changes few declarations,
 so a process reads only those, and the releases share the objects for all others. Nothing may modify these objects.
+
+A *declaration* is something that a release's code defines, such as a task or a handler, and its *kind* says which of
+these it is. A *fingerprint* is the hash that identifies a release.
 """
 
 from __future__ import annotations
@@ -23,7 +26,11 @@ class Contents(NamedTuple):
 
 
 def read(rows: Iterable[Any], cached: Mapping[str, Contents]) -> dict[str, Contents]:
-    """Return the contents for each row of `sql.RELEASES`, by fingerprint."""
+    """
+    Return the contents for each row of `sql.RELEASES`, by fingerprint.
+
+    `cached` has the contents that this process has read before. The rows of those releases come without `contents`.
+    """
     by_fingerprint = {}
     previous = Contents(apps=(), declarations_by_kind={})
     # A row holds only its changes to the row with the previous `nth`, and nothing at all if its release is cached.
@@ -53,6 +60,7 @@ def _parse(text: str, previous: Contents) -> Contents:
 
 
 def _apply(changes: Mapping[str, Any] | None, previous: Declared) -> Declared:
+    """Return the declarations of one kind after `changes`, in which None means that a name was removed."""
     if not changes:
         return previous
     declared = dict(previous)
@@ -62,7 +70,8 @@ def _apply(changes: Mapping[str, Any] | None, previous: Declared) -> Declared:
         else:
             module, terms, first_name, aliases, *_unknown_fields = fields
             declared[name] = Declaration(module, terms, first_name, tuple(aliases))
-    # The order breaks ties between renames, on which all processes must agree.
+    # When renames conflict, the order of the names decides. All processes must agree on it, whichever changes they have
+    # applied, so sort the names as PostgreSQL sorts the keys of a jsonb object.
     return {name: declared[name] for name in sorted(declared, key=_jsonb_key_order)}
 
 

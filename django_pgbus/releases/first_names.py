@@ -1,7 +1,11 @@
 """
 Find the name that a task or schedule had before its first rename, in any process.
 
-Each release carries the first names forward, so they never change while a process runs. It reads the releases once.
+If task `a` was renamed to `b` and then to `c`, the *first name* of `c` is "a". Default keys and schedules are stored under
+it, so that they survive a rename. A `Kind` is one sort of thing that code declares, such as tasks.
+
+Each release carries the first names forward, so they never change while a process runs. A process therefore reads the
+releases only once.
 """
 
 from __future__ import annotations
@@ -31,7 +35,8 @@ def of(kind: Kind, name: str) -> str:
 
 def view() -> known.View:
     """Return the releases as this process first read them."""
-    # A test's number of queries must not depend on the tests before it. Its `migrate` has called `load()`.
+    # In a test run, never read lazily: the first test to get here would have one more query than the others. The
+    # `migrate` that created the test database has already called `load()`.
     if _Cache.view is None and not is_test_run():
         load()
     return _Cache.view or known.View.empty()
@@ -44,7 +49,7 @@ def load() -> None:
         # The savepoint keeps a failed read from aborting the caller's transaction.
         with transaction.atomic(using=database()) if in_transaction else nullcontext():
             fresh_view = known.view(fresh=True)
-    except ProgrammingError:
+    except ProgrammingError:  # The table does not exist, or this role may not read it.
         fresh_view = known.View.empty()
     _Cache.view = fresh_view
     _Cache.by_kind_and_name = {}
@@ -67,7 +72,8 @@ def _find(kind: Kind, name: str) -> str:
 
 
 def _as_migrate_will_store_it(kind: Kind, name: str) -> str:
-    if not view().releases:
+    """Work out the first name from this code's aliases, as the next `migrate` will when it stores this release."""
+    if not view().releases:  # With no earlier release, nothing can have been renamed.
         return name
     declaration = own.declarations(kind, view()).get(name)
     if declaration and declaration.first_name:
@@ -76,7 +82,12 @@ def _as_migrate_will_store_it(kind: Kind, name: str) -> str:
 
 
 def _is_reused(kind: Kind, first_name: str, former_owner: str) -> bool:
-    """Return whether this code has given the first name to something else, so that it no longer identifies its owner."""
+    """
+    Return whether this code declares something else under the first name of `former_owner`.
+
+    Say `a` was renamed to `b`, and this code declares a new, unrelated `a`. Then `b` must not share the keys of that
+    `a`.
+    """
     stored_declarations = view().names(kind.name)
     declaration = stored_declarations.get(first_name, stored_declarations[former_owner])
     kind.resolve(first_name, declaration)  # This may import the name's module, which `declared()` then includes.

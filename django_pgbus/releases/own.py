@@ -3,6 +3,10 @@ Find out what this process's code declares, and store that as a release.
 
 The release also records renames. If a stored release declares `a`, and this code has `a = b`, then `a` is an *alias* of
 `b`. It is also the *first name* of `b`, unless `a` had an earlier one. Keys and idempotency claims use the first name.
+
+A `Kind` is one sort of thing that code declares, such as tasks. `kind.declared()` returns those that this process has
+imported, and `kind.resolve()` returns the name that an old name leads to in this code, or None. A `View` has the stored
+releases. A *fingerprint* is the hash that identifies a release, and a declaration's *terms* are its options.
 """
 
 from __future__ import annotations
@@ -101,8 +105,8 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     for name, declaration in declared.items():
         aliases = aliases_by_name.get(name, [])
         first_name = _first_name(kind, view, name, aliases)
-        # An empty first name stands for the current one. That also applies if this code has given the first name to
-        # something else, because it then no longer identifies its former owner.
+        # Store "" for "same as the current name". This test covers two cases: the declaration was never renamed, or
+        # this code declares something else under its first name. In the second case, the two must not share that name.
         if first_name in declared:
             first_name = ""
         with_renames[name] = declaration._replace(first_name=first_name, aliases=tuple(aliases))
@@ -120,8 +124,10 @@ def _find_aliases(kind: Kind, view: known.View) -> dict[str, list[str]]:
 
     aliases_by_name: dict[str, list[str]] = {}
     for old_name in sorted(stored.keys() - own_names):
-        # Importing another service's module would declare its contents here. But an app that this code lacks may also
-        # have been renamed: a release has recorded that, or a new function has the same name.
+        # `resolve()` may import the old name's module. If that belongs to an app that this project does not install
+        # (`_is_foreign()`), it is probably another service's, and importing it would declare that service's tasks here.
+        # Take that risk only if the app seems to have been renamed: a release has recorded the old name as an alias, or
+        # this code has a new function of the same name.
         may_be_renamed = old_name in recorded_aliases or _function_name(old_name) in new_functions
         if _is_foreign(stored[old_name], view) and not may_be_renamed:
             continue
@@ -136,6 +142,7 @@ def _function_name(path: str) -> str:
 
 
 def _recorded_aliases(names: Iterable[str], stored: Mapping[str, Declaration | None]) -> set[str]:
+    """Return the aliases that the stored releases list for these names."""
     aliases: set[str] = set()
     for name in names:
         if declaration := stored.get(name):
@@ -154,7 +161,12 @@ def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
 
 
 def _first_name(kind: Kind, view: known.View, name: str, aliases: Sequence[str]) -> str:
-    """Return the name that a declaration had before its first rename, which may be its current name."""
+    """
+    Return the name that a declaration had before its first rename, which may be its current name.
+
+    `aliases` are the old names that lead to the declaration in this code. What a stored release has recorded normally
+    stands, because keys and idempotency claims may already be stored under that name.
+    """
     recorded_first_name = view.identity(kind.name, name).first_name  # None if no stored release declares `name`
     if not aliases:
         return name if recorded_first_name is None else recorded_first_name
@@ -170,9 +182,10 @@ def _is_late_alias(kind: Kind, view: known.View, name: str, alias: str) -> bool:
     """
     Return whether `alias` can still become the first name of `name`, although a release has stored `name` without it.
 
-    This happens if a handler is moved, `migrate` warns about that, and the alias is added before a worker has run it.
+    Say a handler is moved without an alias. `migrate` stores the release and warns, and the developer adds the alias. The
+    first name may still change, provided that workers have run the old name and none has run the new one on its own.
     """
-    if not kind.allows_late_alias:
+    if not kind.allows_late_alias:  # Processes other than workers may already have stored something under the new name.
         return False
     for release in view.releases:
         declared = release.declared(kind.name)

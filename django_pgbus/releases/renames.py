@@ -3,6 +3,8 @@ Work out which names belong to the same declaration. Other code looks them up wi
 
 When a deploy renames `a` to `b` and keeps `a = b` in the code, its release declares `b` with the first name `a` and the
 alias `a`. Later releases pass on the first name, and list the alias for as long as their code has it.
+
+A *declaration* is something that the code defines, such as a task. Its `first_name` is "" if it was never renamed.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ class Identity(NamedTuple):
     """
     What the stored releases know about the renames of one name.
 
-    first_name: the name before the first rename, as recorded by the release whose terms apply, or None if no release
+    first_name: the name before the first rename, as recorded by the release of highest precedence, or None if no release
         declares this name. Default keys and schedules are stored under it.
     traced_first_name: the first name found by also following aliases and the records of other releases. Handlers claim
         events under it. It can differ from `first_name` if releases disagree, as when two declarations were merged.
@@ -68,7 +70,7 @@ def identities(by_precedence: Sequence[Declared], in_use_first: Sequence[Declare
 def _recorded_first_names(releases: Sequence[Declared]) -> dict[str, str]:
     """Return the first name of each declared name, according to the first release in the list that declares it."""
     first_names = {}
-    for declared in reversed(releases):
+    for declared in reversed(releases):  # A release that is earlier in the list overwrites the later ones.
         for name, declaration in declared.items():
             first_names[name] = declaration.first_name or name
     return first_names
@@ -93,7 +95,7 @@ def _traced_first_names(releases: Sequence[Declared]) -> dict[str, str]:
         for name, declaration in declared.items():
             first_name = first_names.get(declaration.first_name, declaration.first_name)
             first_names.setdefault(name, first_name or name)
-        # The earlier names come second, so that a name that the release declares keeps its own first name.
+        # Trace the old names only now. If the release also declares one of them, that declaration has decided above.
         for name, declaration in declared.items():
             for alias in declaration.aliases:
                 first_names.setdefault(alias, first_names[name])

@@ -41,7 +41,8 @@ def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
     """
     Run a view with a statement timeout, and return a 503 page if it is exceeded.
 
-    POST requests are exempt. The timeout puts the whole view in one transaction, whereas an action commits its own.
+    POST requests are exempt. The timeout would put the whole view in one transaction, but a POST carries out an action,
+    which must commit its own transactions.
     """
 
     @wraps(view)
@@ -168,7 +169,12 @@ class PgbusAdmin(Entry):
         return reverse(f"admin:pgbus_{self.opts.model_name}_{name}", args=args, current_app=self.admin_site.name)
 
     def link(self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any) -> str:
-        """Return the URL of another model's admin view, or "" if it is not registered or the user may not view it."""
+        """
+        Return the URL of another model's admin view, or "" if it is not registered or the user may not view it.
+
+        `name` is the view, such as "change". `args` fill its path, as an object's id does, and `query` is its query
+        string.
+        """
         try:
             model_admin = self.admin_site.get_model_admin(model)
             if not model_admin.has_view_permission(request):
@@ -179,7 +185,8 @@ class PgbusAdmin(Entry):
             return ""
         if not query:
             return url
-        # The job tables share one list, to which their own list URLs would only redirect.
+        # Only the admins of the job tables have `search_url()`. They share one list, so link straight to that list, and
+        # spare the browser a redirect from the table's own list URL.
         if name == "changelist" and hasattr(model_admin, "search_url"):
             return str(model_admin.search_url(urlencode(query)))
         return f"{url}?{urlencode(query)}"

@@ -41,7 +41,8 @@ def bounded(timeout_ms: int | None = None) -> Iterator[None]:
     if timeout_ms is None:
         timeout_ms = STATEMENT_TIMEOUT_MS
     try:
-        # A caller's transaction continues after the block, so it must get its own timeout back.
+        # Inside a caller's transaction, the timeout would outlast this block. `restore` then sets the previous one
+        # again.
         in_callers_transaction = not transaction.get_autocommit(using=database())
         with transaction.atomic(using=database()), time_limited(timeout_ms, restore=in_callers_transaction):
             yield

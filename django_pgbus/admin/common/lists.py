@@ -66,8 +66,9 @@ class BoundedChangeList(ChangeList):
 
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
-        # Django shows the result count beside the search field unless these two are equal. Hide a count that has stopped
-        # at its limit, which could mislead, and that of a list which nothing narrows.
+        # Django shows "N results" beside the search field only if `full_result_count` differs from `result_count`. Make
+        # them equal to hide it in two cases: counting stopped at `MAX_COUNT` (`paginator.more`), so that N is too low,
+        # or there is no search and no filter.
         is_narrowed = self.query or self.has_active_filters
         if self.paginator.more or not is_narrowed:
             self.full_result_count = self.result_count

@@ -59,7 +59,11 @@ class AdminLog(Operator):
 
 
 def wrong_number(data: Data) -> str:
-    """Return an error if the confirmation page asked for the number of jobs and the operator typed another, else ""."""
+    """
+    Return an error if the confirmation page asked for the number of jobs and the operator typed another, else "".
+
+    Before some destructive actions, the operator must type the number of jobs. Only those forms have `number_shown`.
+    """
     number_shown = data.get("number_shown")
     number_typed = re.sub(r"[\s,.+]", "", data.get("number_typed", ""))  # Accept "10,000+" for 10000.
     if number_shown is None or number_typed == number_shown:
@@ -86,6 +90,7 @@ def action_view(
     if request.method not in FORM_METHODS:
         return HttpResponseNotAllowed(FORM_METHODS)
 
+    # `confirmed()` checks the form's hidden values. If they are missing or invalid, the operator is asked again.
     is_confirmed = request.POST.get("post") == "yes" and action.confirmed(request.POST)
     try:
         target = action.get(query)
@@ -97,6 +102,7 @@ def action_view(
             outcome = action.ask(target)
             error = ""
     except RefusedError as refusal:
+        # `failed` means that an error is to blame for the refusal.
         admin.message_user(request, str(refusal), messages.ERROR if refusal.failed else messages.WARNING)
         return HttpResponseRedirect(back)
 
@@ -124,7 +130,7 @@ def _carry_out(
     try:
         return action.carry_out(target, data, AdminLog.of(request)), ""
     except RefusedError as refusal:
-        if form is not None and refusal.invalid:  # Show the form again, so that the input is not lost.
+        if form is not None and refusal.invalid:  # The input is to blame. Show it again, so that it can be corrected.
             return action.ask(target), str(refusal)
         raise
 
@@ -140,6 +146,7 @@ def _confirmation_page(
     context.update(confirmation.context)
     if confirmation.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):
         context["parked"] = None  # This summary names the tasks and arguments of parked jobs.
+    # These are the ids of jobs that the operator could cancel instead of carrying out this action.
     if confirmation.cancel_instead and isinstance(admin, ObjectActionAdmin):
         context["instead"] = admin.cancel_links(request, confirmation.cancel_instead)
     return admin.page(request, confirmation.template, context)

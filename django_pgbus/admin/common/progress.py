@@ -17,12 +17,18 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.jobs.stats import MAX_JOB_ID
 
+# The name of the hidden form field for each number in `ActionProgress`. One more, "about", is `total_is_lower_bound`.
 FORM_NAMES: Final = {"total": "total", "done": "done", "left": "left", "last_id": "after"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActionProgress:
-    """The progress of an action over several requests. A processed job is either `done` or `left` unchanged."""
+    """
+    The progress of an action over several requests. A processed job is either `done` or `left` unchanged.
+
+    `total` is the number of jobs on the confirmation page, and only a lower bound if counting stopped early. `last_id`
+    is the id of the job that was processed last. `over` is true after the last request.
+    """
 
     total: int
     total_is_lower_bound: bool = False

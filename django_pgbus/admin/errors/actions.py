@@ -3,6 +3,9 @@ The routes that retry or cancel all jobs of an error group, or retry all failed 
 
 They turn the Errors page's query string into a job search, for the view in `jobs/selection.py`. A group's state is "dead"
 or "retrying", and `errors.JOB_STATES` gives the state of its jobs.
+
+The two routes are named "retry" and "discard" (the Cancel button), and `name` is always one of these. `act()` shows the
+confirmation page or, once that is posted, changes the jobs and redirects to `back`.
 """
 
 from __future__ import annotations
@@ -83,7 +86,7 @@ def _selected_states(query: QueryDict, name: str, group_id: str, filters: Mappin
         requested_states = query.get("all", "").split(",")
         if states := [state for state in GROUP_STATES if state in requested_states]:
             return states
-    return [errors.state_of(group_id)]  # A group's id begins with its state.
+    return [errors.state_of(group_id)]  # A group's id begins with its state. An empty or malformed id raises.
 
 
 def _job_search(query: QueryDict, group_id: str, filters: Mapping[str, str], states: Sequence[GroupState]) -> JobSearch:

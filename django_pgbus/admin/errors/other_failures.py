@@ -33,7 +33,12 @@ def exception_name(path: str) -> str:
 
 
 def breakers_context(page: PgbusAdmin, request: HttpRequest, filter: JobFilter) -> dict[str, Any]:
-    """Return the open circuit breakers. Their keys and errors are those of parked jobs, and need that permission."""
+    """
+    Return the template context for the open circuit breakers.
+
+    The result is {} for a user who may not view parked jobs, because a breaker shows the key and the error of such
+    jobs.
+    """
     if not page.link(request, BlockedExecution):
         return {}
     open_breakers = breakers.failing(filter)

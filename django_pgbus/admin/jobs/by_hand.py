@@ -38,7 +38,12 @@ def is_rerun(job: Any) -> bool:
 
 
 class ByHandAdmin(JobActionAdmin):
-    """The views that `JobsEntry.by_hand` gives a route. Error reports show neither arguments nor values."""
+    """
+    The views with which an operator enqueues a job or sends a message.
+
+    `JobsEntry.by_hand` defines their URLs. The `sensitive_*` decorators keep what the operator has typed, which may be
+    secret, out of Django's error reports.
+    """
 
     @sensitive_variables()
     @method_decorator(sensitive_post_parameters("args", "kwargs"))
@@ -54,7 +59,7 @@ class ByHandAdmin(JobActionAdmin):
     def send_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Show or submit the form that sends a waiting workflow its message. `?step=3` names the step that waits."""
         id = parsed_id(object_id)
-        # The user may view this table, but perhaps not the one that the job is in.
+        # `@viewing` has checked only the permission for this table. So treat a job in any other table as missing.
         is_in_this_table = id is not None and self.get_queryset(request).filter(pk=id).exists()
         query = {"job": id if is_in_this_table else None, "step": parsed_id(request.GET.get("step", ""))}
         return action_view(self, request, SEND, query, back=self.url("change", quote(object_id)))

@@ -36,7 +36,8 @@ from django_pgbus.reporting.formatting import path_html, topic_html
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Codes, Contents
 
-# The result has no replacement, because a handler's return value is not stored.
+# The fields that a copy's page shows in place of a task's field. The result has no replacement, because a handler's
+# return value is not stored.
 EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
 
 
@@ -116,12 +117,14 @@ def _event_part(job: Any, name: str) -> Any:
 def _event_fields(job: Any) -> tuple[str, ...]:
     """Return the fields that describe a job's event and its handler."""
     fields = ["rerun_text", "topic_text"] if by_hand.is_rerun(job) else ["topic_text"]
-    # The job of an idempotent handler has constraints. So has a rerun, whatever its handler.
+    # A copy has constraints in two cases: its handler is idempotent, or an operator has used "Run again" on it. Only
+    # the first case gets the field that says "idempotent".
     if job.constraints is not None and not is_rerun(job.constraints):
         fields.append("counts_once")
     if job.view.external_id:
         fields.append("external_id")
     fields += ["event_text", "handler_path", "payload_text"]
+    # If the contents are masked as a whole (`hidden`), the headers would show only the mask.
     if _event_part(job, "headers") and not job.view.hidden:
         fields.append("headers_text")
     return tuple(fields)
@@ -143,7 +146,7 @@ class EventCopiesAdmin(JobActionAdmin):
         return fieldsets
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add to the context the jobs that deliver the same event to other handlers."""
+        """Add the jobs that deliver the same event to other handlers. One more is read to tell whether the list is cut."""
         job: Any = context["original"]
         if job.event_id is None:
             return

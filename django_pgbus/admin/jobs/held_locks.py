@@ -3,6 +3,9 @@ The section of a job's page that lists the concurrency slots and uniqueness keys
 
 The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
 and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
+
+`key_name()` gives the text to show for a key, which differs from the stored key if that is hashed or contains a secret.
+A key's *reference* identifies it in a URL without exposing the secret.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ def _uniqueness_key_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> It
     locks = UniquenessKey.objects.using(database()).filter(message_id=job.pk).exclude(strategy=BATCH_STRATEGY)
     for lock in locks.order_by("key")[:MAX_LISTED_UNIQUENESS_KEYS]:
         name = job_labels.key_name(lock.key, job)
-        if name == lock.key:  # The job has no other name for the key, but the lock may have one.
+        if name == lock.key:  # The job's constraints have no text to show for this key, but the lock's row may.
             name = formatting.printable(lock.name or lock.key)
         yield {
             "what": _("Uniqueness key"),

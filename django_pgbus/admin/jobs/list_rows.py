@@ -2,6 +2,10 @@
 The rows of the job list, for `jobs.html`: each job with its status and the reason for it.
 
 A job's `place` is its table. The `snapshot` has the database's current time (`pauses.now`), the pauses and the workers.
+
+A job's `contents` are its arguments and errors with secrets masked, and `contents.code` is its task or handler.
+`texts_for()` gives the wording for what a parked job waits for. A job *waits for code* if a worker lacked its task or
+handler and parked it until another release runs it. `need_of()` returns that code, or None for any other job.
 """
 
 from __future__ import annotations
@@ -96,6 +100,7 @@ class JobRows:
             "when": time.relative,
             "moment": time.absolute,
             "cancel_url": self._cancel_url(job),
+            # The only action on finished jobs is "Run again", so they get a checkbox only if the list offers it.
             "selectable": job.place != stats.DONE or self.offers_rerun,
         }
         row["has_details"] = any(row[name] for name in SECOND_LINE_CELLS)
@@ -117,6 +122,7 @@ class JobRows:
         if not job.exception:
             return summary
         class_name = formatting.printable(job.exception.rpartition(".")[2])
+        # The link replaces the start of the summary, so it is possible only if the summary begins with the class name.
         if not class_name or not summary.startswith(class_name):
             return summary
         link = self._filter_link(class_name, exception=job.exception)
@@ -148,9 +154,10 @@ class Time(NamedTuple):
 
 def _time(job: ListedJob, snapshot: SystemSnapshot) -> Time:
     """Return when the job is due or, if it does not wait for a time, when it entered its state."""
-    if snapshot.waits_without_timeout(job):
+    if snapshot.waits_without_timeout(job):  # a workflow that waits for its children or for a message
         return Time(gettext("no timeout"))
     now = snapshot.pauses.now
+    # A delayed job shows its due time even if that has passed. Any other job shows it only while it lies ahead.
     if job.due_at is not None and (job.place == stats.DELAYED or job.due_at > now):
         return Time(job_labels.relative(job.due_at, now), formatting.timestamp(job.due_at))
     if job.since is None:
@@ -162,6 +169,7 @@ def _time(job: ListedJob, snapshot: SystemSnapshot) -> Time:
 
 def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: SystemSnapshot) -> str:
     """Return why the job is in its state: the status's own reason, unless the list has a shorter or more exact one."""
+    # These two kinds mean that the job simply waits. With any other kind, the status's own reason is shown.
     if job.place == stats.DELAYED and status.kind in {StatusKind.WAITING, StatusKind.PLANNED}:
         if job.reason == Delayed.Reason.RETRY:
             return job_labels.next_attempt(job, code)
@@ -171,7 +179,8 @@ def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: Sy
     if need_of(job.waits_for, job.key):  # The job waits for newer code, which the reason names.
         return str(status.reason)
     is_parked_and_due = job.place == stats.PARKED and job.due_at is None
-    # If the key is halted or paused, the status has a reason that says so, and that is kept.
+    # A job that merely waits for its turn gets a short text. If its key is stopped (`stop_of()`), for example halted by
+    # a dead letter, the status's reason explains that and is shown instead.
     if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stop_of(job):
         return str(texts_for(job.waits_for).before_key)  # The row shows the key after these words.
     if status.reason is job_status.TASK_NOT_FOUND:

@@ -4,6 +4,9 @@ The pages of a ready or running job, a delayed job and a finished job.
 The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
 and `situation` (the workers, the pauses, and the database's time as `pauses.now`). A job in a queue is running if it has
 a lease (`leased_until`), and otherwise ready.
+
+A job's *standing* is its status with the reason for it. `flag_missing_task()` adds a warning to a status if this
+process cannot import the job's task or handler.
 """
 
 from __future__ import annotations
@@ -80,7 +83,7 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
     @admin.display(description=_("position in queue"))
     def position_text(self, obj: Any) -> str:
         """Return the number of jobs ahead of this one in its queue."""
-        if obj.ahead is None:
+        if obj.ahead is None:  # `get_object()` counts the jobs ahead only for a ready job.
             return gettext("claimed by a worker")
         if not obj.ahead:
             return gettext("next in its queue")
@@ -161,8 +164,9 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
         if job is None:
             return None
         if duplicates.was_dropped(job.note):
-            # A dropped duplicate never ran, but releases up to 0.5.0 stored the time of its claim.
+            # A dropped duplicate never ran, but pgbus up to 0.5.0 stored the time of its claim.
             job.started_at = None
+        # The note of a duplicate may name the job that runs in its place.
         if id := duplicates.replacement(job.note):
             link = formatting.link(self.current_url(request, id), gettext("Job %(id)s took its place.") % {"id": id})
             job.standing = replace(job.standing, reason=format_html("{} {}", job.standing.reason, link))
@@ -193,6 +197,6 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
         """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
-        if obj.view.result_note:  # It says why a result that another library keeps cannot be shown.
+        if obj.view.result_note:  # It says why the result, stored by a library such as Celery, cannot be shown.
             return format_html('<span class="pgbus-quiet">{}</span>', obj.view.result_note)
         return format_html("<pre>{}</pre>", "" if obj.result is None else formatting.pretty(obj.view.result))

@@ -4,6 +4,9 @@ Read one page of the job list, in one of three ways.
 - Without a search, the newest jobs are loaded by id. The next page is `?below=ID`.
 - If an index serves the search, as for `?state=dead`, its jobs come in a more useful order. The next page is `?p=2`.
 - Any other search scans the jobs, newest first, until the page is full or its time is up. The next page is `?cursor=ID`.
+
+A scan is *cut short* if it reaches its limit of time or steps before the page is full. `places` are job tables.
+`bounded()` runs its block with a statement timeout, and raises `PageTimeoutError` if that is exceeded.
 """
 
 from __future__ import annotations
@@ -60,10 +63,10 @@ class JobPage:
     order_text: Text = ""  # empty if the newest job is first
     next_parameters: dict[str, Any] = field(default_factory=dict)  # such as {"p": 2}; empty on the last page
     is_scan_cut_short: bool = False
-    coverage_text: str = ""
+    coverage_text: str = ""  # says how far the search got, or that more jobs may match
     notes: list[Note] = field(default_factory=list)
-    searched_event_id: UUID | None = None
-    searched_key_users: KeyUsers = field(default_factory=KeyUsers)
+    searched_event_id: UUID | None = None  # set if the search text is the id of an event
+    searched_key_users: KeyUsers = field(default_factory=KeyUsers)  # who holds or waits for the text as a key
 
 
 def newest_page(places: Sequence[str], below: int) -> JobPage:
@@ -73,7 +76,7 @@ def newest_page(places: Sequence[str], below: int) -> JobPage:
     try:
         with bounded(QUICK_TIMEOUT_MS):
             ids = stats.newest(places, limit, below)
-    except PageTimeoutError:
+    except PageTimeoutError:  # Query the tables one by one, so that only the slow ones are missing.
         ids = []
         for place in places:
             try:
@@ -101,6 +104,7 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
 
     place = stats.STATES[filter.states[0]]  # An order covers only one table.
     jobs_by_id = {job.id: job for job in load_jobs(ordered.ids, [place])}
+    # A job may have left the table since its id was read.
     jobs = [jobs_by_id[id] for id in ordered.ids[:PER_PAGE] if id in jobs_by_id]
     matches = count_matches(filter, COUNT_SECONDS, at_least=len(ordered.ids))
     page = JobPage(jobs=jobs, filter=filter, order_text=ordered.description, total_matches=matches)
@@ -108,6 +112,7 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
     has_more_ids = len(ordered.ids) > PER_PAGE
     if has_more_ids and offset < last_offset:
         page.next_parameters = {"p": page_number + 1}
+    # There is no next page to link to, but the ids or the count show that further jobs match, or may do so.
     elif has_more_ids or matches.more or matches.number > offset + len(ordered.ids):
         page.coverage_text = gettext("More jobs may match. Add a filter, or download the list to get them all.")
     return page
@@ -130,10 +135,12 @@ def scanned_page(search: JobSearch, filter: JobFilter, cursor: str, deadline: fl
 
     if page.is_scan_cut_short:
         page.coverage_text = _coverage_text(scan)
-        if is_first_page:
+        if is_first_page:  # Show "N+". A later page does not know how many matches the earlier ones had.
             page.total_matches = Count(len(scan.jobs), more=True)
         return page
 
+    # Say that nothing was missed after a text search or on a later page. One page of filtered jobs needs no such
+    # remark.
     if is_last_page and (search.text or not is_first_page):
         page.coverage_text = gettext("The search is complete: no older job matches.")
     if is_first_page and is_last_page:

@@ -3,6 +3,10 @@ What the job list adds for parked jobs: the holder of each job's key, and the ac
 
 A parked job's `waits_for` is the kind of its `key`: "semaphore" for a concurrency key and "key" for a uniqueness key. Other
 kinds, such as a rate limit or newer code, have no holder. `page.link()` returns "" if the user may not view its target.
+
+*Locks* is the admin page that lists keys. `Stuck` knows which keys are stuck and which runs are unusually long. A job
+*waits for code* if a worker lacked its task or handler and parked it until another release runs it. `need_of()` returns
+that code, or None for any other job.
 """
 
 from __future__ import annotations
@@ -68,7 +72,12 @@ class ParkedList:
         return {(row.waits_for, row.key): row for row in rows}
 
     def _read_holder_ids(self) -> dict[tuple[str, str], int]:
-        """Return the job to name for each key that jobs hold, by (waits_for, key). It is the one that Locks names."""
+        """
+        Return, by (waits_for, key), the id of the job to show as the holder. Keys that a batch holds are left out.
+
+        A concurrency key can have several holders. The row names the first of `longest_first()`, as the Locks page
+        does.
+        """
         holder_ids = {}
         concurrency_keys = []
         for held_key in self.held_keys.values():
@@ -110,6 +119,7 @@ class ParkedList:
     def _parked_cells(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
         """Return the cells that a parked job adds to its row in the job list, or changes."""
         cells: dict[str, Any] = {**self._key_cell(job), "holder": None, "stuck": ""}
+        # `before_key` is the standard text that leads up to the key. A more specific reason stays.
         if row["why"] == texts_for(job.waits_for).before_key:
             cells["why"] = ""  # A text such as "Waiting for the uniqueness key" would only repeat the state.
         if job.waits_for in self.visible_kinds:
@@ -156,7 +166,7 @@ class ParkedList:
             if held_key and not held_key.ordered:  # Releasing the slot of an ordered key would break its order.
                 yield {"label": gettext("Release"), "url": self._action_url(RELEASE, key=key)}
             yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
-        elif held_key:
+        elif held_key:  # a uniqueness key
             yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=held_key.id)}
         yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key)}
 

@@ -1,4 +1,10 @@
-"""Tell the operator what an action on jobs has done, and write it to the admin log."""
+"""
+Tell the operator what an action on jobs has done, and write it to the admin log.
+
+An action counts what it did in a `Tally`. Its `effects` have the number of jobs for each kind of change, such as
+"cancelled", and `unchanged` has the reason for each job id that it left alone. `counted(text)(3)` fills in a plural
+text.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +84,12 @@ def _unchanged_texts(reason_by_id: Mapping[int, str]) -> Iterator[str]:
 
 
 def log_changes(request: HttpRequest, jobs: Sequence[ListedJob], text: str, *, each_job: bool) -> None:
-    """Write an admin log entry for each job or else one for each table, which lists the ids. `jobs` are newest first."""
+    """
+    Write `text` to the admin log for these changed jobs.
+
+    With `each_job`, every job gets its own entry. Otherwise each table gets one entry that lists the ids. `jobs` are
+    given newest first, and logged oldest first.
+    """
     user: Any = request.user.pk
     for place in sorted({job.place for job in jobs}):
         model = MODELS[place]

@@ -53,8 +53,9 @@ def tabs(
     """
     Return the tabs that the user may view. `current` names the active tab.
 
-    The job list passes its own URL as `all_url`, because any job table's permission opens it. It also passes its `search`,
-    whose filters the tabs then keep.
+    A tab is omitted if `page.link()` returns "", which means that the user may not view its model. The first tab would thus
+    need the permission for `Message`, although the permission for any job table opens the list. So the job list passes its
+    own URL as `all_url`. It also passes its `search`, whose filters the tabs then keep.
     """
     filters = search.values if search else {}
     kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}
@@ -93,7 +94,12 @@ def _number(tab: Tab, counts: stats.JobCounts | None) -> str:
 
 
 def tab_of(search: JobSearch) -> str:
-    """Return the name of the tab that has the search's state and reason, or else its state."""
+    """
+    Return the name of the tab to highlight for a search.
+
+    For example, `state=delayed&reason=retry` is the tab "retrying", and `state=delayed` with any other reason is
+    "delayed".
+    """
     state = search.values.get("state", ALL)
     if state in OUTCOMES:
         return FINISHED

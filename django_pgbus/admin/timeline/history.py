@@ -7,6 +7,9 @@ names a colour, and a row without an `end` is an instant.
 The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
 and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
 `view.attempts` has the latest failure first.
+
+`job.delivery` counts how often the job was claimed. `stored_rows` are the rows whose times are stored and not inferred.
+A row that `waits` is drawn as a thin bar. The kind "lost" is the colour of failures.
 """
 
 from __future__ import annotations
@@ -30,7 +33,11 @@ from django_pgbus.reporting.formatting import aware
 
 
 def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:
-    """Return the job's rows in order of time. `until` is when the job ended, or else the current time."""
+    """
+    Return the job's rows in order of time. `until` is when the job ended, or else the current time.
+
+    `steps` are the rows of a workflow's steps. They are not returned, and serve only to tell where a wait ended.
+    """
     failures = list(_failures(job))
     rows_of_state = STATE_ROWS[job._meta.concrete_model]
     state_rows = list(rows_of_state(job))
@@ -43,9 +50,11 @@ def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:
     has_unknown_runs = has_all_failures and job.delivery > _known_deliveries(job)
 
     enqueued = _enqueued(job, has_unknown_runs=has_unknown_runs)
+    # Draw the first row as a wait only if nothing can have run between the enqueueing and the next stored row.
     if has_all_failures and not has_unknown_runs:
         enqueued.end = _end_of_wait(aware(job.enqueued_at), stored_rows, until)
         enqueued.waits = True
+    # No wait follows the last failure of a dead letter.
     retried_failures = failures[:-1] if isinstance(job, DeadLetter) else failures
     waits = [] if has_unknown_runs else _waits_after(retried_failures, stored_rows, until)
     return sorted([enqueued, *failures, *waits, *state_rows, *_deadline(job)], key=attrgetter("start"))
@@ -81,7 +90,11 @@ def _end_of_wait(since: datetime, stored_rows: Sequence[Row], until: datetime) -
 
 
 def _known_deliveries(job: Any) -> int:
-    """Return the highest delivery number that the job's failures, suspensions and last run explain."""
+    """
+    Return the highest delivery number that the job's failures, suspensions and last run explain.
+
+    If `job.delivery` is higher, the job has had runs of which nothing is stored.
+    """
     failures = job.view.attempts
     # A crash takes two delivery numbers: that of the run, and one when the supervisor requeues the job.
     crashes = sum(failure.exception.endswith(".WorkerLost") for failure in failures)
@@ -145,7 +158,9 @@ def _ready_or_running(job: Any) -> Iterator[Row]:
 
 
 def _delayed(job: Any) -> Iterator[Row]:
-    if job.situation.waits_without_timeout(job):  # The due time of such a workflow is internal.
+    if job.situation.waits_without_timeout(
+        job
+    ):  # A workflow waits for children or a message, and not for its due time.
         return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
@@ -164,6 +179,7 @@ def _parked(job: Any) -> Iterator[Row]:
         detail=str(texts_for(job.waits_for).state),
         kind="waiting",
     )
+    # A workflow that waits for its children, or for a message without a timeout, has only an internal due time.
     if job.due_at is not None and not job.situation.waits_without_timeout(job):
         yield Row(
             start=job.due_at,

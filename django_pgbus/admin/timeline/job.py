@@ -3,6 +3,9 @@ The timeline of a job: its own history and steps, among the other jobs of its ch
 
 The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
 and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
+
+A *canvas* is a set of Celery tasks that were composed into one workflow, such as a chain or a chord. The *members* are
+the jobs of the chain or canvas that this job is in. `job_rows()` returns a row for each job that still exists, by id.
 """
 
 from __future__ import annotations
@@ -85,7 +88,7 @@ def _chain_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members:
         text = format_html("{}. {}{}", link.number, task, arguments)
         if link.id in rows_of_jobs:
             rows[link.id] = replace(rows_of_jobs[link.id], text=text)
-        elif link.state == "pending":
+        elif link.state == "pending":  # The chain has not reached this link.
             rows[link.id] = Row(text=text, state=gettext("not enqueued"))
         else:
             rows[link.id] = Row(text=text, state=gettext("finished and since deleted"))

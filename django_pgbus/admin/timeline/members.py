@@ -1,4 +1,9 @@
-"""The timeline's rows for other jobs: the members of a batch, chain or canvas, and the children of a workflow."""
+"""
+The timeline's rows for other jobs: the members of a batch, chain or canvas, and the children of a workflow.
+
+A job's `place` is its table, and `since` is when it entered its state. `situation` has the workers, the pauses, and the
+database's time as `pauses.now`. `page.link()` returns "" if the user may not view its target.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +82,11 @@ def _attempts_text(job: ListedJob) -> str:
 def batch_rows(
     page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], per_state: int, situation: SystemSnapshot
 ) -> dict[int, list[Row]]:
-    """Return, by batch, rows for its first dead, unfinished and finished members, and a link to any others."""
+    """
+    Return, by batch, rows for its first dead, unfinished and finished members, and a link to any others.
+
+    `per_state` is the most rows for each of these three groups of a batch.
+    """
     # A group is (batch id, job ids), and a batch has up to three. The extra id tells whether a group has more members.
     groups = batch_stats.first_members(batches, per_state + 1) if batches else []
     listed_ids = [id for _batch, ids in groups for id in ids[:per_state]]
