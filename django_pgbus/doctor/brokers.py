@@ -3,6 +3,10 @@ The check of `pgbus_doctor` for brokers, and for the relays and inboxes that use
 
 This is the only diagnostic that contacts a broker. It asks only about streams and subscriptions that exist, because
 `Transport.status()` creates missing ones. A *subscription* is an inbox's position in the broker's stream.
+
+`_warn()` and `_fail()` make a finding from a text and a remedy. Its `where` names the object that it is about. A
+`BrokerStatus` is what the broker reports about its stream and, if one was given, about a subscription. A limit of None
+means unlimited.
 """
 
 from __future__ import annotations
@@ -49,11 +53,11 @@ def check() -> Findings:
 
 
 def _warn(text: str, remedy: str, where: str) -> Finding:
-    return Finding(Grade.WARN, SUBJECT, text, remedy, where)
+    return Finding(Grade.WARN, SUBJECT, text, remedy, where=where)
 
 
 def _fail(text: str, remedy: str, where: str) -> Finding:
-    return Finding(Grade.FAIL, SUBJECT, text, remedy, where)
+    return Finding(Grade.FAIL, SUBJECT, text, remedy, where=where)
 
 
 # --- what the broker reports ----------------------------------------------------------------------------
@@ -68,18 +72,21 @@ def _broker_findings(broker: BrokerConfig) -> Findings:
         yield _fail(
             f"broker {alias!r} is unavailable: {_without_secrets(str(error), broker)}",
             "Check SERVERS, the credentials, and that a majority of the servers is running. Relays wait until then.",
-            alias,
+            where=alias,
         )
     except NotImplementedError:  # A project's own transport need not list its subscriptions.
-        yield _warn(f"broker {alias!r} was not checked", "Implement subscriptions() in its transport.", alias)
+        yield _warn(f"broker {alias!r} was not checked", "Implement subscriptions() in its transport.", where=alias)
     except Exception as error:  # The message of an unexpected error could contain a credential.
-        yield _fail(f"broker {alias!r} could not be checked ({type(error).__name__})", "Check its TRANSPORT.", alias)
+        yield _fail(
+            f"broker {alias!r} could not be checked ({type(error).__name__})", "Check its TRANSPORT.", where=alias
+        )
 
 
 @contextmanager
 def _transport(broker: BrokerConfig) -> Iterator[Transport]:
     """Yield a transport that waits at most `MAX_TIMEOUT_SECONDS` for each answer."""
     shared_transport = get_transport(broker.alias)
+    # A transport's timeout comes from its configuration, so a shorter one needs a temporary transport of its own.
     if broker.timeout <= MAX_TIMEOUT_SECONDS:
         yield shared_transport
     else:
@@ -101,7 +108,7 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
             f"broker {broker.alias!r} answers, but has no stream {broker.stream!r} yet",
             "Start a worker. The first relay or inbox that uses the broker creates the stream. If it existed "
             "before, its unread messages are lost: rewind the sending relays.",
-            broker.alias,
+            where=broker.alias,
         )
         return
 
@@ -124,6 +131,7 @@ def _subscription_findings(
     broker: BrokerConfig, transport: Transport, subscriptions: Sequence[BrokerSubscription]
 ) -> Findings:
     """Report messages of this project that no inbox reads, and the backlogs of the inboxes that concern this project."""
+    # How far each of our inboxes has recorded that it has read the broker's stream, by the name of its subscription.
     own_read_positions = {
         inbox.config.subscription.name: inbox.read_sequence
         for inbox in stats.inboxes()
@@ -136,7 +144,7 @@ def _subscription_findings(
                 f"no inbox on broker {broker.alias!r} reads the messages for {target!r}",
                 "Check the name against the receiving project's ORIGIN, and start a worker with an inbox there. "
                 "The broker deletes unread messages at its retention limits.",
-                target,
+                where=target,
             )
 
     # Other projects may share the broker. Look only at our own inboxes, and at those that read what we send.
@@ -157,7 +165,11 @@ def _is_subscribed(subject: str, subscriptions: Sequence[BrokerSubscription]) ->
 
 
 def _subjects_by_target(broker: BrokerConfig) -> dict[str, list[str]]:
-    """Return the subjects that this project sends to, by the receiving database, or by subject if none is named."""
+    """
+    Return the subjects that this project sends to on this broker, grouped by the name of the receiving database.
+
+    A relay that names no receiver in `to` is listed under its subject instead.
+    """
     subjects: dict[str, list[str]] = {}
     for remote in get_config().remotes.values():
         if remote.broker == broker.alias:
@@ -178,7 +190,7 @@ def _too_few_replicas(broker: BrokerConfig, status: BrokerStatus) -> Findings:
             f"expected at least {expected_replicas}",
             f"With fewer than {MIN_REPLICAS}, one failed server stops the stream or loses messages. Raise the number with "
             "`nats stream edit --replicas`: REPLICAS applies only when the stream is created.",
-            broker.alias,
+            where=broker.alias,
         )
 
 
@@ -189,26 +201,27 @@ def _lossy_options(broker: BrokerConfig, status: BrokerStatus) -> Findings:
         yield _warn(
             f"broker {alias!r} deletes a message at once if no inbox has subscribed to it yet",
             "Use a stream with the retention policy 'limits' instead of 'interest'.",
-            alias,
+            where=alias,
         )
+    # `status.max_age` is the stream's real limit. `broker.max_age` is the MAX_AGE setting, in which 0 means forever.
     if status.max_age is not None and (not broker.max_age or status.max_age < broker.max_age):
         yield _warn(
             f"broker {alias!r} deletes messages after {age(status.max_age)}, read or not, which is sooner than MAX_AGE",
             "Raise the limit with `nats stream edit --max-age`: MAX_AGE applies only when the stream is created.",
-            alias,
+            where=alias,
         )
     if status.is_volatile:
         yield _warn(
             f"broker {alias!r} confirms messages that are only in memory, so a restart can lose them",
             "Use a stream with file storage and the default persist mode.",
-            alias,
+            where=alias,
         )
     if status.max_messages_per_subject:
         yield _warn(
             f"broker {alias!r} deletes its oldest messages, read or not, above {status.max_messages_per_subject:,} "
             "per subject, and inboxes cannot notice that",
             "Remove the limit with `nats stream edit --max-msgs-per-subject=-1`.",
-            alias,
+            where=alias,
         )
 
 
@@ -235,14 +248,14 @@ def _size_limit_findings(broker: BrokerConfig, status: BrokerStatus) -> Findings
                 f"broker {alias!r} deletes its oldest messages, read or not, above {limit.allowed:,} {limit.unit} "
                 f"(now {limit.used:,})",
                 "Remove the limit, or run `nats stream edit --discard new`, so that relays wait while the stream is full.",
-                alias,
+                where=alias,
             )
         elif limit.used >= WARNING_SHARE_OF_LIMIT * limit.allowed:
             yield _warn(
                 f"broker {alias!r} holds {limit.used:,} of at most {limit.allowed:,} {limit.unit}; relays wait while it is "
                 "full",
                 "Raise the limit or lower the maximum age with `nats stream edit`.",
-                alias,
+                where=alias,
             )
 
 
@@ -255,7 +268,7 @@ def _short_id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
         yield _warn(
             f"INBOX_RETENTION is {age(config.inbox_retention)}, but broker {broker.alias!r} keeps messages {kept}",
             "Keep ids longer than messages. Otherwise, a message that is delivered again can run twice.",
-            "INBOX_RETENTION",
+            where="INBOX_RETENTION",
         )
 
 
@@ -267,24 +280,29 @@ def _backlog_findings(subscription: BrokerSubscription, status: BrokerStatus) ->
         yield _fail(
             f"inbox {name!r} is ahead of the broker's stream, which has lost messages, and would skip new ones",
             f"Start the inbox's workers, which correct its position. {REMEDY_FOR_LOST}",
-            name,
+            where=name,
         )
-    elif status.dropped_unread and not status.is_waiting:  # An inbox that waits for messages records its own losses.
+    # If a worker is waiting for this inbox's next message, it records the loss in its own database, where it is reported.
+    elif status.dropped_unread and not status.is_waiting:
         yield _warn(
             f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
             REMEDY_FOR_DELETED,
-            name,
+            where=name,
         )
     elif unread_messages and _oldest_is_unread(status) and _is_nearly_expired(status):
         yield _warn(
             f"inbox {name!r} has {unread_messages:,} unread message(s), and the oldest may expire soon",
             REMEDY_FOR_EXPIRING,
-            name,
+            where=name,
         )
 
 
 def _oldest_is_unread(status: BrokerStatus) -> bool:
-    """Return whether the inbox's unbroken run of acknowledged messages ends in the oldest fifth of the stored ones."""
+    """
+    Return whether the inbox may still need a message from the oldest fifth of those that the broker stores.
+
+    Messages are numbered from `first_sequence`. The inbox needs none up to its `acknowledged_floor`.
+    """
     end_of_oldest_fifth = status.first_sequence + (1 - WARNING_SHARE_OF_LIMIT) * status.messages
     return (status.acknowledged_floor or 0) < end_of_oldest_fifth
 
@@ -300,32 +318,33 @@ def _is_nearly_expired(status: BrokerStatus) -> bool:
 
 
 def _inbox_findings() -> Findings:
+    """Report what the workers have recorded in the database about each inbox. `report_age` is the age of that record."""
     for inbox in stats.inboxes():
         if inbox.lost:
             yield _warn(
                 f"inbox {inbox.name!r} may have missed messages, because the broker lost data (noticed in the last day)",
                 REMEDY_FOR_LOST,
-                inbox.name,
+                where=inbox.name,
             )
         if inbox.dropped:
             yield _warn(
                 f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "
                 "(noticed in the last day)",
                 REMEDY_FOR_DELETED,
-                inbox.name,
+                where=inbox.name,
             )
         if inbox.health is InboxHealth.NO_WORKER:
             since = "" if inbox.report_age is None else f" for {age(inbox.report_age)}"
             yield _fail(
                 f"no worker has read inbox {inbox.name!r}{since}",
                 "Start `manage.py runworker`. If it has --inboxes, include this inbox.",
-                inbox.name,
+                where=inbox.name,
             )
         elif inbox.health is InboxHealth.FAILING:
             yield _fail(
                 f"the workers of inbox {inbox.name!r} cannot use the broker: {inbox.error}",
                 "Check the broker, and the network and credentials of the workers' hosts.",
-                inbox.name,
+                where=inbox.name,
             )
         else:
             yield Finding(Grade.OK, SUBJECT, f"a worker reads inbox {inbox.name!r}", where=inbox.name)
@@ -345,5 +364,5 @@ def _relayed_stream_findings() -> Findings:
                 f"the relayed stream {name!r} keeps entries {kept}, but INBOX_RETENTION is {age(id_retention)}",
                 "A relay that is rewound further than the receivers' INBOX_RETENTION repeats effects there. Shorten the "
                 "stream's retention, or raise INBOX_RETENTION in every database.",
-                name,
+                where=name,
             )

@@ -1,4 +1,11 @@
-"""The check of `pgbus_doctor` that PostgreSQL allows as many connections as the running workers may need."""
+"""
+The check of `pgbus_doctor` that PostgreSQL allows as many connections as the running workers may need.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+
+A *budget* is the most connections that one worker process can need: `total` in all, of which `groups` are for its
+consumer groups.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +52,7 @@ def check() -> Findings:
             f"{len(budgets)} running worker(s) need up to {needed} connections when all threads and consumer groups "
             f"are busy, but {lowest.name} allows {lowest.allowed}",
             _how_to_fit(budgets, lowest.allowed),
-            lowest.name,
+            where=lowest.name,
         )
 
     is_nearly_full = fullest.used > fullest.allowed * NEARLY_FULL_FRACTION
@@ -56,7 +63,7 @@ def check() -> Findings:
             f"{fullest.used} of {fullest.allowed} are in use ({fullest.name}): workers and requests may soon fail to "
             "connect",
             "Find the sessions in pg_stat_activity. Raise the limit, or use a connection pooler.",
-            fullest.name,
+            where=fullest.name,
         )
 
     if not is_too_low and not is_nearly_full:
@@ -67,17 +74,17 @@ def check() -> Findings:
 def _read_limits() -> list[ConnectionLimit]:
     row = server_sql.CONNECTION_LIMITS.row()
     limits = [
-        ConnectionLimit("max_connections", row.server_limit, row.server_used),
-        ConnectionLimit("the limit of the role", row.role_limit, row.role_used),
-        ConnectionLimit("the limit of the database", row.database_limit, row.database_used),
+        ConnectionLimit("max_connections", allowed=row.server_limit, used=row.server_used),
+        ConnectionLimit("the limit of the role", allowed=row.role_limit, used=row.role_used),
+        ConnectionLimit("the limit of the database", allowed=row.database_limit, used=row.database_used),
     ]
     return [limit for limit in limits if limit.allowed >= 0]  # -1 means unlimited.
 
 
 def _budgets_of_running_workers() -> list[ConnectionBudget]:
     """Return the most connections that each running worker process can need."""
-    # Import the consumers, because only the code says which groups are routed: these turn their entries into jobs, and
-    # need no connection of their own.
+    # Import the consumers, because only the code says which groups turn their entries into jobs. Such a group needs no
+    # connection of its own. `send_signal=False` keeps a failed import from sending `handlers_not_loaded`.
     autodiscover(send_signal=False)
     has_schedules = bool(registry.declarations) or schedule_stats.any_exists()
     has_inboxes = bool(get_settings().INBOXES)

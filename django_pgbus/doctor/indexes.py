@@ -1,4 +1,11 @@
-"""Compare the indexes in the database with those that the pgbus models need. `schema.py` runs this for `pgbus_doctor`."""
+"""
+Compare the indexes in the database with those that the pgbus models need. `schema.py` runs this for `pgbus_doctor`.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+
+An index in the database is a row of `schema_sql.INDEXES`. `editor` is a schema editor, which only writes the SQL for the
+remedies.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +35,7 @@ class ExpectedIndex:
         columns = tuple(index.columns)
         if self.is_unique and not index.is_unique:
             return False
+        # A unique index, or one that the model declares by name, must have exactly the expected columns.
         if self.is_unique or self.name:
             return columns == self.columns and index.is_partial == self.is_partial
         # For a field's `db_index`, accept any index that starts with the same column: it serves the same lookups.
@@ -41,6 +49,7 @@ def missing_indexes(model: Any, indexes_of_all_tables: Sequence[Any], editor: An
     indexes_by_name = {index.name: index for index in indexes}
 
     for expected in expected_indexes(model, editor):
+        # An index with a generated name cannot be looked up by it, so any index that fits will do.
         if not expected.name:
             if not any(expected.matches(index) for index in indexes):
                 yield _missing_index(expected)
@@ -53,7 +62,7 @@ def missing_indexes(model: Any, indexes_of_all_tables: Sequence[Any], editor: An
 def _missing_index(expected: ExpectedIndex) -> Finding:
     label = expected.name or f"on ({', '.join(expected.columns)})"
     return Finding(
-        Grade.FAIL, "tables", f"the index {label} of {expected.table} is missing", expected.create_sql, label
+        Grade.FAIL, "tables", f"the index {label} of {expected.table} is missing", expected.create_sql, where=label
     )
 
 
@@ -64,12 +73,12 @@ def _different_index(expected: ExpectedIndex, index: Any) -> Finding:
         f"the index {expected.name} of {expected.table} differs from the model: it is on "
         f"({', '.join(index.columns)}), expected ({', '.join(expected.columns)})",
         f"DROP INDEX CONCURRENTLY {expected.name}; {expected.create_sql}",
-        expected.name,
+        where=expected.name,
     )
 
 
 def expected_indexes(model: Any, editor: Any) -> Iterator[ExpectedIndex]:
-    """Yield every index that the model needs. `editor` is a schema editor, which is used only to write their SQL."""
+    """Yield every index that the model needs."""
     yield from _indexes_of_fields(model)
 
     table = model._meta.db_table
@@ -149,5 +158,5 @@ def invalid_indexes(pgbus_models: Sequence[Any], indexes: Sequence[Any]) -> Find
             "tables",
             f"the index {index.name} of {index.table_name} is invalid: it slows down writes, but queries cannot use it",
             remedy,
-            index.name,
+            where=index.name,
         )

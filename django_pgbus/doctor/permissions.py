@@ -1,4 +1,8 @@
-"""The checks of `pgbus_doctor` that the database role has every privilege a worker needs, and that visitors have none."""
+"""
+The checks of `pgbus_doctor` that the database role has every privilege a worker needs, and that visitors have none.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+"""
 
 from __future__ import annotations
 
@@ -61,6 +65,7 @@ def _missing_privileges(role: str) -> Findings:
 
 
 def _why_tables_are_invisible(role: str) -> Findings:
+    """Report why the role cannot see pgbus_messages: it may not use the table's schema, or the table is not in its path."""
     # PostgreSQL leaves a schema out of the search path if the role lacks USAGE on it.
     closed_schemas = permissions_sql.CLOSED_SCHEMAS.rows()
     for schema in closed_schemas:
@@ -71,7 +76,7 @@ def _why_tables_are_invisible(role: str) -> Findings:
             "permissions",
             f"role {role} has no table pgbus_messages in its search_path",
             "Run `manage.py migrate`, or add the schema of the tables to the search_path of the role.",
-            "search_path",
+            where="search_path",
         )
 
 
@@ -82,7 +87,7 @@ def _missing_privilege(role: str, privileges: str, name: str, kind: str = "") ->
         "permissions",
         f"role {role} lacks {privileges} on {kind.lower()}{name}",
         f"GRANT {privileges} ON {kind}{name} TO {_quoted(role)};",
-        name,
+        where=name,
     )
 
 
@@ -96,16 +101,17 @@ def _relation_findings(role: str, relation: Any) -> Findings:
             "permissions",
             f"row level security may hide rows of {relation.name} from the role {role}",
             f"ALTER TABLE {relation.name} DISABLE ROW LEVEL SECURITY, or ALTER ROLE {_quoted(role)} BYPASSRLS.",
-            relation.name,
+            where=relation.name,
         )
-    if relation.is_unmanaged:  # Only a stream's table has partitions.
+    # Only a stream's table has partitions. `manager` is the role that should own it, so that workers can change them.
+    if relation.is_unmanaged:
         yield Finding(
             Grade.WARN,
             "permissions",
             f"role {role} cannot manage {relation.name}, so workers cannot create or drop its partitions",
             f"ALTER TABLE {relation.name} OWNER TO {relation.manager}, and its partitions too; "
             f"GRANT CREATE ON SCHEMA {relation.schema} TO {relation.manager};",
-            relation.name,
+            where=relation.name,
         )
 
 
@@ -133,5 +139,5 @@ def exposure() -> Findings:
         f"{len(tables)} pgbus table(s) are open to {roles}, so anyone who can use Supabase's Data API may be able to "
         "read jobs and enqueue any task",
         f"{revoke_defaults} REVOKE ALL ON {table_names} FROM PUBLIC, {roles};",
-        tables[0].schema,
+        where=tables[0].schema,
     )

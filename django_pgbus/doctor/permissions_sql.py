@@ -102,7 +102,8 @@ CLOSED_SCHEMAS = Statement(
     """
 )
 
-# The caller names no trigger function, because PostgreSQL checks that privilege only when a trigger is created.
+# List those of the named functions that this role may not execute. Trigger functions need not be among the names, because
+# PostgreSQL checks that privilege only when a trigger is created.
 FORBIDDEN_FUNCTIONS = Statement(
     sql="""
     SELECT routine.oid::regprocedure::text AS name

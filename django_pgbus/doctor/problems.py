@@ -61,7 +61,11 @@ CODES_THAT_CHECKS_FIND: Final = frozenset(
 
 
 def read() -> Sequence[Problem] | Exception:
-    """Return the problems. An error is returned too, not raised, so that the caller's cache keeps it for all checks."""
+    """
+    Return the problems, or the exception that reading them has raised.
+
+    The caller caches the result for all checks. If the exception were raised, each check would try to read them again.
+    """
     try:
         return health_report().problems
     except Exception as error:
@@ -70,6 +74,7 @@ def read() -> Sequence[Problem] | Exception:
 
 def merged(subject: str, findings: Findings, read_problems: Callable[[], Sequence[Problem] | Exception]) -> Findings:
     """Yield a check's findings and the problems of its subject."""
+    # `pgbus status` has nothing to say on some subjects, such as "permissions".
     if subject not in SUBJECTS_WITH_PROBLEMS:
         yield from findings
         return
@@ -105,10 +110,11 @@ def _merge(subject: str, findings: Findings, problems: Sequence[Problem]) -> Fin
     for problem in problems:
         if not _has_check_reported(problem, faulty_objects):
             text = escaped(f"{problem.subject}: {problem.cause}").removesuffix(".")
-            yield Finding(Grade.WARN, subject, text, problem.action or "See the admin's overview.", problem.where)
+            yield Finding(Grade.WARN, subject, text, problem.action or "See the admin's overview.", where=problem.where)
 
 
 def _has_check_reported(problem: Problem, faulty_objects: set[str]) -> bool:
+    """Return whether the check has reported this problem itself. `faulty_objects` holds the `where` of its complaints."""
     if problem.code not in CODES_THAT_CHECKS_FIND:
         return False
     if problem.where:
@@ -118,7 +124,12 @@ def _has_check_reported(problem: Problem, faulty_objects: set[str]) -> bool:
 
 
 def _is_contradicted(ok_finding: Finding, problems: Sequence[Problem]) -> bool:
-    """Any problem contradicts an "ok" for the whole subject, but only its own problem contradicts that for one object."""
+    """
+    Return whether a problem makes this "ok" untrue.
+
+    Any problem contradicts an "ok" for the whole subject. An "ok" for one object, such as an inbox, is contradicted only
+    by a problem of that object.
+    """
     return any(ok_finding.where in {"", problem.where} for problem in problems)
 
 

@@ -1,4 +1,8 @@
-"""The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection."""
+"""
+The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str)
     pgbus_messages = [message for message in messages if _is_from_pgbus(message) and not message.is_silenced()]
     for message in pgbus_messages:
         text = f"{message.msg} ({message.id})"
-        yield Finding(_grade_of(message), subject, text, str(message.hint or ""), str(message.id))
+        yield Finding(_grade_of(message), subject, text, str(message.hint or ""), where=str(message.id))
     if not pgbus_messages:
         yield Finding(Grade.OK, subject, ok_text)
 
@@ -52,7 +56,11 @@ def _grade_of(message: CheckMessage) -> Grade:
 
 
 def driver() -> Findings:
-    """Warn if the project may have been written for psycopg2. `celery-check` reports this as pgbus.W037."""
+    """
+    Warn if the project may have been written for psycopg2.
+
+    `celery-check` gives the same warning as pgbus.W037, so silencing that id silences this finding too.
+    """
     if find_spec("psycopg2") and "pgbus.W037" not in settings.SILENCED_SYSTEM_CHECKS:
         yield Finding(
             Grade.WARN,
@@ -64,7 +72,7 @@ def driver() -> Findings:
 
 
 def patches() -> Findings:
-    """List the groups of patches that the project has disabled."""
+    """List the groups of pgbus's runtime patches that the project has disabled. This is information, not a warning."""
     if groups := get_settings().DISABLED_PATCHES:
         yield Finding(Grade.OK, "patches", f"PGBUS['DISABLED_PATCHES'] disables these groups: {', '.join(groups)}")
 
@@ -95,7 +103,7 @@ def _misrouted_models() -> Findings:
             f"{first_few(models, MAX_MODELS_LISTED)} are written on {wrong_alias!r}, the others on {alias!r}",
             "Set PGBUS['DATABASE'] and put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus "
             "tables must be in one database.",
-            models[0],
+            where=models[0],
         )
 
 
@@ -120,5 +128,5 @@ def _second_test_database() -> Findings:
             "routing",
             f"in tests Django creates a second database for alias {listen_alias!r}, which receives no notifications",
             f"Set DATABASES[{listen_alias!r}]['TEST'] = {{'MIRROR': {alias!r}}}.",
-            listen_alias,
+            where=listen_alias,
         )

@@ -2,6 +2,8 @@
 The check of `pgbus_doctor` that the jobs of every queue can run.
 
 A *backlog* is the row for a queue that has jobs. It has the name (`queue`), the number of `jobs`, and the queue's pause.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from django_pgbus.worker.stats import WorkerStats, serving
 
 def check() -> Findings:
     """Check that every queue with jobs has a worker, and point out queue names that look like typos."""
+    # Counting stops at `counted` jobs in each queue. One above the maximum shows that there are more.
     backlogs = workload_sql.BACKLOGS.rows(counted=MAX_COUNT + 1)
     workers = [worker for worker in worker_stats.workers() if worker.takes_jobs]
     served_names = _served_queue_names(backlogs, workers)
@@ -38,7 +41,7 @@ def check() -> Findings:
 
     failing_queues = _failing_queues(workers)
     for name in failing_queues:
-        yield Finding(Grade.WARN, "queues", f"no recent run in {name!r} has succeeded", "See pgbus errors.", name)
+        yield Finding(Grade.WARN, "queues", f"no recent run in {name!r} has succeeded", "See pgbus errors.", where=name)
 
     # If jobs wait and no worker runs, nothing is "ok", and each backlog has its finding already.
     if workers and not failing_queues:
@@ -55,6 +58,7 @@ def _served_queue_names(backlogs: Sequence[Any], workers: Sequence[WorkerStats])
 
 
 def _paused_finding(backlog: Any, concurrency_slots: HeldSlots | None) -> Finding:
+    """Warn of a paused queue. `concurrency_slots` are those that its jobs hold meanwhile, if any."""
     if backlog.paused_until:
         end = f"{backlog.paused_until:%Y-%m-%d %H:%M:%S%z}"
         remedy = f"The pause ends at {end}. Resume it earlier on the admin's Queues page."
@@ -66,10 +70,11 @@ def _paused_finding(backlog: Any, concurrency_slots: HeldSlots | None) -> Findin
 
     by_whom = f" by {backlog.paused_by}" if backlog.paused_by else ""
     text = f"{backlog.queue!r} is paused{by_whom}, {Count.capped(backlog.jobs)} job(s) waiting"
-    return Finding(Grade.WARN, "queues", text, remedy, backlog.queue)
+    return Finding(Grade.WARN, "queues", text, remedy, where=backlog.queue)
 
 
 def _unserved_finding(backlog: Any, served_names: Collection[str]) -> Finding:
+    """Report a queue without a worker. If a served queue has nearly the same name, suggest that it is a typo."""
     text = f"{backlog.queue!r} has {Count.capped(backlog.jobs)} job(s) and no running worker"
     command = f"manage.py runworker --queues {backlog.queue!r}"
     if similar_names := sorted(name for name in served_names if looks_like(backlog.queue, name)):
@@ -77,11 +82,12 @@ def _unserved_finding(backlog: Any, served_names: Collection[str]) -> Finding:
         remedy = f"Correct the queue_name of the task, or the --queues of the worker. Until then: {command}"
     else:
         remedy = f"Start one: {command}"
-    return Finding(Grade.FAIL, "queues", text, remedy, backlog.queue)
+    return Finding(Grade.FAIL, "queues", text, remedy, where=backlog.queue)
 
 
 def _failing_queues(workers: Sequence[WorkerStats]) -> list[str]:
     """Return the queues whose recent runs have all failed, except those that are paused or have no worker."""
+    # `paces()` returns the statistics of each queue's recent runs. If they cannot be read, `or_empty()` returns none.
     paused_queues = pauses().queues
     return [
         name

@@ -4,6 +4,8 @@ The check of `pgbus_doctor` for the sequences that number jobs and stream entrie
 Workers rely on increasing positions when they claim jobs (docs/architecture/floor.md) and stream entries. If the data was
 copied without its sequences, by logical replication or a data-only dump, the sequences return numbers that are in use.
 A sequence's `last` is the number that it has last returned, or None if this role may not read it.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
 """
 
 from __future__ import annotations
@@ -48,13 +50,14 @@ def _missing_sequence(name: str) -> Finding:
         "sequences",
         f"{name} is missing: no job can be enqueued",
         f"CREATE SEQUENCE {name} CACHE 1; then run pgbus_doctor again to get the value to set it to.",
-        name,
+        where=name,
     )
 
 
 def _out_of_order(sequence: Any) -> Findings:
     """Report the settings that make a sequence return numbers out of order: CACHE, a negative INCREMENT, or CYCLE."""
-    # A worker can miss a job whose position is out of order. For ids, a warning is enough.
+    # Workers scan upward through the positions, so they can miss a job whose position is out of order. They do not claim
+    # by id, so for the sequence of ids a warning is enough.
     grade = Grade.FAIL if sequence.name == POSITIONS else Grade.WARN
     if sequence.cache != 1:
         yield Finding(
@@ -62,7 +65,7 @@ def _out_of_order(sequence: Any) -> Findings:
             "sequences",
             f"{sequence.name} has CACHE {sequence.cache}: sessions reserve numbers and use them out of order",
             f"ALTER SEQUENCE {sequence.name} CACHE 1; then restart the processes that enqueue jobs.",
-            sequence.name,
+            where=sequence.name,
         )
     if sequence.increment < 1:
         yield Finding(
@@ -70,7 +73,7 @@ def _out_of_order(sequence: Any) -> Findings:
             "sequences",
             f"{sequence.name} has INCREMENT {sequence.increment}: it counts down",
             f"ALTER SEQUENCE {sequence.name} INCREMENT 1;",
-            sequence.name,
+            where=sequence.name,
         )
     if sequence.cycles:
         yield Finding(
@@ -78,7 +81,7 @@ def _out_of_order(sequence: Any) -> Findings:
             "sequences",
             f"{sequence.name} has CYCLE: it restarts after its maximum value",
             f"ALTER SEQUENCE {sequence.name} NO CYCLE;",
-            sequence.name,
+            where=sequence.name,
         )
 
 
@@ -90,5 +93,5 @@ def _behind(sequence: Any, highest: int) -> Findings:
             f"{sequence.name} is at {sequence.last}, but {highest} is already in use: it will return duplicate numbers",
             f"SELECT setval('{sequence.name}', {highest}); with the workers stopped. To avoid stopping them, run "
             "`manage.py migrate`, or wait up to five minutes for a running worker to advance the sequence.",
-            sequence.name,
+            where=sequence.name,
         )

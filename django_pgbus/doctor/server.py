@@ -1,4 +1,8 @@
-"""The checks of `pgbus_doctor` for the PostgreSQL server: its version, its clock and notifications."""
+"""
+The checks of `pgbus_doctor` for the PostgreSQL server: its version, its clock and notifications.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ def _server_finding(row: Any) -> Finding:
             "database",
             f"alias {alias!r} is a read-only standby",
             "Point DATABASES at the primary, or wait until the standby is promoted.",
-            alias,
+            where=alias,
         )
 
     major_version = row.number // 10_000  # 180001 stands for 18.1.
@@ -46,7 +50,7 @@ def _server_finding(row: Any) -> Finding:
             f"PostgreSQL {row.version} on alias {alias!r} is newer than the versions that this pgbus release "
             "was tested with",
             f"Use PostgreSQL {NEWEST_TESTED_POSTGRES}, or upgrade pgbus.",
-            alias,
+            where=alias,
         )
     return Finding(Grade.OK, "database", f"PostgreSQL {row.version} on alias {alias!r}", where=alias)
 
@@ -80,7 +84,8 @@ def notifications() -> Findings:
     listen_alias = get_settings().LISTEN_DATABASE or alias
     with closing(Listener()) as listener:
         listener.open()
-        # The self-test sends on the listener's own alias. That tells a pooler apart from an alias for the wrong database.
+        # First the listener sends a notification to itself. If that does not arrive, listening is impossible, as behind a
+        # transaction pooler. If it does but the one from the pgbus alias does not, the aliases are different databases.
         can_listen, _other_notifications = listener.self_test()
         test = _test_notification(listener) if can_listen else None
 
@@ -91,7 +96,7 @@ def notifications() -> Findings:
             f"do not arrive on alias {listen_alias!r}: workers only poll, every {get_settings().POLL_INTERVAL:g} s",
             "A transaction pooler is the likely cause. Set PGBUS['LISTEN_DATABASE'] to the alias of a direct "
             "connection.",
-            listen_alias,
+            where=listen_alias,
         )
     elif test.has_arrived:
         pooler = ", through a pooler" if test.is_sender_pooled else ""
@@ -102,7 +107,7 @@ def notifications() -> Findings:
             "notifications",
             f"sent on alias {alias!r} do not arrive on {listen_alias!r}, which is another database",
             f"Point {listen_alias!r} directly at the host and database of {alias!r}, bypassing the pooler.",
-            listen_alias,
+            where=listen_alias,
         )
 
 

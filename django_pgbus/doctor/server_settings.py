@@ -138,7 +138,7 @@ def check() -> Findings:
     broken_rules = [rule for rule in RULES if rule.name in values and rule.is_wrong(values[rule.name])]
     for rule in broken_rules:
         text = f"{rule.name} {rule.text.format(value=values[rule.name])}"
-        yield Finding(rule.grade, "settings", text, rule.remedy.format(name=rule.name), rule.name)
+        yield Finding(rule.grade, "settings", text, rule.remedy.format(name=rule.name), where=rule.name)
 
     if not broken_rules:
         text = "commits are durable and no timeout is too short"

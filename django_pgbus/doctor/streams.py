@@ -3,7 +3,7 @@ The check of `pgbus_doctor` for streams, and `--repair-cursor`, which restarts a
 
 `check()` compares what this code declares (the registries `streams` and `consumers`) with what the database stores and
 which workers are running. Each kind of problem has a function that yields its findings. A `Finding` takes a grade, the
-check's name, the problem, and optionally a remedy and the name of what it is about.
+check's name, the problem, and optionally a remedy and, as `where`, the name of what it is about.
 
 A group is *halted* if its cursor does not match its stream, for example after a restore. It is *awaited* if `migrate` has
 created it, but no worker has run it yet. `stored_streams` holds the states of the database's streams with their groups, and
@@ -94,7 +94,7 @@ def _missing_streams(stored_streams: list[StreamState]) -> Iterator[Finding]:
                 "streams",
                 f"{name} is declared in code but does not exist in the database: appending to it fails",
                 "Run `manage.py migrate`, or call the stream's ensure() method.",
-                name,
+                where=name,
             )
 
 
@@ -107,13 +107,14 @@ def _damaged_tables() -> Iterator[Finding]:
                 "streams",
                 fault.removesuffix("."),
                 "Restore it. Until then, the consumer groups of this stream handle no entries.",
-                name,
+                where=name,
             )
 
 
 def _missing_partitions() -> Iterator[Finding]:
     """Report streams that lack the partitions which workers create in advance for the next entries."""
     for row in logs_sql.PARTITION_HEADROOM.rows():
+        # Partition n starts at position n * `partition_size`. A stream's table is named after the stream's id.
         if missing_numbers := partitions.missing_spares(row):
             first_position = missing_numbers[0] * row.partition_size
             yield Finding(
@@ -123,7 +124,7 @@ def _missing_partitions() -> Iterator[Finding]:
                 f"{first_position:,}: an append will have to create it",
                 "Workers create upcoming partitions every ten seconds. Check that a worker is running and that "
                 "no transaction has locked the table.",
-                f"pgbus_stream_{row.id}",
+                where=f"pgbus_stream_{row.id}",
             )
 
 
@@ -137,7 +138,7 @@ def _outdated_tables() -> Iterator[Finding]:
             "streams",
             f"an older release created tables of {row.name}: `pg_restore --clean` may fail to drop them",
             f"{first_step}Run `manage.py migrate` as the owner of the tables.",
-            row.name,
+            where=row.name,
         )
 
 
@@ -162,7 +163,7 @@ def _publications() -> Iterator[Finding]:
                 "stops applying changes to every table",
                 "Publish only the tables that you need, or set publish_via_partition_root and give the subscriber a "
                 'DEFAULT partition. Follow "Logical replication" in the streams reference, so that no entry is skipped.',
-                row.name,
+                where=row.name,
             )
 
 
@@ -179,11 +180,11 @@ def _halted_groups(stored_streams: list[StreamState]) -> Iterator[Finding]:
         if reason := groups.halt_reason(name, row):
             # The reason's first sentence states the problem, and the rest the remedy.
             problem, _, remedy = reason.partition(". ")
-            yield Finding(Grade.FAIL, "streams", f"{name} is halted: {problem}", remedy, name)
+            yield Finding(Grade.FAIL, "streams", f"{name} is halted: {problem}", remedy, where=name)
 
 
 def _read_cursors(group_ids: list[int]) -> list[Any]:
-    """Return a row for each of these groups that has a cursor, from which `groups.halt_reason()` tells if it is valid."""
+    """Return a row for each of these groups that has a cursor, as input for `groups.halt_reason()`."""
     # A cursor is only valid in the PostgreSQL cluster in which it was written.
     cluster_id = str(sql.SESSION.row().system)
     return groups.probe(group_ids, cluster_id)
@@ -215,7 +216,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             "streams",
             f"{name} exists in the database, but this code does not declare it",
             _undeclared_remedy(stream_name, group, is_awaited=is_awaited),
-            name,
+            where=name,
         )
     if group.paused:
         return Finding(
@@ -223,14 +224,14 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             "streams",
             f"{name} is paused, {_entries_behind(group)}",
             f"Run `manage.py pgbus resume --stream {name}`, or resume it on the Streams page of the admin.",
-            name,
+            where=name,
         )
 
     # `_groups_never_run()` and `_halted_groups()` report these.
     if is_awaited or group.halt_reason is not None:
         return None
 
-    # A stalled group has work too, whatever the count of its unhandled entries says.
+    # A stalled group has work to do even if no unhandled entries are counted for it.
     has_work = bool(group.unhandled) or group.stall is not None
     if has_work and not _has_worker(name, snapshot):
         return Finding(
@@ -238,7 +239,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             "streams",
             f"{name} is {_entries_behind(group)}, and no running worker consumes it",
             f"Start one: manage.py runworker --streams {name}",
-            name,
+            where=name,
         )
 
     if group.backoff is not None:
@@ -248,7 +249,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             f"{name} has been backing off for {group.backoff.seconds:.0f} s, {_entries_behind(group)}: "
             f"{group.backoff.reason or 'its handler raised TryLater'}",
             "Restore the service that its handler needs. The group then continues by itself.",
-            name,
+            where=name,
         )
     return None
 
@@ -303,6 +304,7 @@ def _groups_never_run(stored_streams: list[StreamState], snapshot: SystemSnapsho
     if not declared:
         return
 
+    # The (stream, group) pairs among these that have a row in the database.
     stored = groups.stored(declared)
     awaited_names = _awaited_group_names()
     for stream, group in declared:
@@ -314,7 +316,7 @@ def _groups_never_run(stored_streams: list[StreamState], snapshot: SystemSnapsho
                 "streams",
                 f"{name} is declared, but no worker has ever run it",
                 f"Start one: manage.py runworker --streams {name}",
-                name,
+                where=name,
             )
 
 
@@ -326,6 +328,7 @@ def _undeclared_streams() -> Iterator[Finding]:
     """
     for name, declared in sorted(streams.items()):
         readers = ", ".join(consumer.name for _, consumer in sorted(consumers.items()) if consumer.stream == name)
+        # The registry also has an entry for a stream that only a consumer names. That entry has no `Stream` object.
         if readers and not declared.has_stream_object:
             yield Finding(
                 Grade.WARN,
@@ -333,7 +336,7 @@ def _undeclared_streams() -> Iterator[Finding]:
                 f'{name} is read by {readers}, but this code has no Stream("{name}")',
                 "Correct the name, or declare the stream in an app's streams or handlers module. Ignore this "
                 "if another service declares it.",
-                name,
+                where=name,
             )
 
 
@@ -344,6 +347,7 @@ def _awaited_group_names() -> set[str]:
 
 def _stalled_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot) -> Iterator[Finding]:
     """Explain the stalls that `pgbus status` reports. A group without a worker already has a finding."""
+    # The explanation formats its times with this function, and its durations with `age`.
     format_time = partial(datetime.isoformat, timespec="seconds")
     for group in _groups_of(stored_streams):
         if group.stall is None or group.stall.cause is StallCause.NO_WORKER:
@@ -356,7 +360,7 @@ def _stalled_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot)
             text += f" The group is {_entries_behind(group)}, the oldest entry has waited {age(group.lag_seconds)}."
 
         remedy = STALL_REMEDIES.get(group.stall.cause, 'See "Stalled groups" in the streams reference.')
-        yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, group.stall.name)
+        yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, where=group.stall.name)
 
 
 def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:
@@ -374,12 +378,12 @@ def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:
             text.removesuffix("."),
             "Correct the function, or return None for an entry that needs no order. The worker's log has the traceback. "
             "The warning stays while an entry waits under the shared key.",
-            failure.name,
+            where=failure.name,
         )
 
 
 def _groups_holding_back_retention(stored_streams: list[StreamState]) -> Iterator[Finding]:
-    """Report groups that pin their stream: they are so far behind that it cannot remove its expired entries."""
+    """Report groups that are so far behind that their stream cannot remove expired entries. `pinned_by` lists them."""
     if not any(stream.pinned_by for stream in stored_streams):  # This usually saves the query below.
         return
 
@@ -396,7 +400,7 @@ def _groups_holding_back_retention(stored_streams: list[StreamState]) -> Iterato
                 f"{stream.name} keeps entries that are past its retention because {group.name} has not handled them",
                 "Start a worker for the group, or let retention override it on the stream's admin page. Deleting the "
                 f"group instead abandons {_loss_if_deleted(group)}.",
-                f"{stream.name}/{group.name}",
+                where=f"{stream.name}/{group.name}",
             )
 
 

@@ -1,4 +1,8 @@
-"""The check of `pgbus_doctor` that the code of the waiting jobs can be imported."""
+"""
+The check of `pgbus_doctor` that the code of the waiting jobs can be imported.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +24,7 @@ def check() -> Findings:
     for row in health_sql.TASKS.rows(rows=SAMPLED_JOBS_PER_TABLE):
         jobs_by_path[row.task] += row.jobs  # A path has a row for each kind of job, such as tasks and events.
         try:
+            # The topic tells whether the path should be a task, an event handler or a stream handler.
             load_path(row.task, kind_of(row.topic))
         except (Exception, SystemExit) as error:  # Importing runs the project's code, which can raise anything.
             errors_by_path[row.task] = error
@@ -38,11 +43,12 @@ def check() -> Findings:
 
 
 def _import_failure(path: str, jobs: int, error: BaseException) -> Finding:
+    # Only a sample of each table was read, so a task that fills the sample may have more jobs.
     or_more = " or more" if jobs >= SAMPLED_JOBS_PER_TABLE else ""
     return Finding(
         Grade.FAIL,
         "tasks",
         f"{path} has {jobs:,}{or_more} waiting job(s) and cannot be imported: {first_line(error)}",
         "Deploy the code that defines it, or cancel these jobs. They fail once the task counts as removed.",
-        path,
+        where=path,
     )

@@ -3,6 +3,8 @@ The checks of `pgbus_doctor` that autovacuum removes dead rows and that no old t
 
 A *holder* is something that can block vacuum. Its `kind` is "session", "prepared transaction", "replication slot" or
 "standby". `seconds` is its age, or None if this role may not see that, and `behind` is its age in transactions.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ def tables() -> Findings:
             "autovacuum",
             "is off: claims become slower with every job, and the tables grow",
             "Set autovacuum = on in postgresql.conf.",
-            "autovacuum",
+            where="autovacuum",
         )
 
     findings = [finding for table in rows for finding in _table_findings(table)]
@@ -50,7 +52,7 @@ def _table_findings(table: Any) -> Findings:
             "autovacuum",
             f"is off for {table.name}: claims become slower with every job",
             f"ALTER TABLE {table.name} RESET (autovacuum_enabled, toast.autovacuum_enabled);",
-            table.name,
+            where=table.name,
         )
     if table.dead > max(MAX_HARMLESS_DEAD_ROWS, table.live):
         if table.since is None:
@@ -63,7 +65,7 @@ def _table_findings(table: Any) -> Findings:
             f"lags behind: {table.name} has {table.dead:,} dead rows and {table.live:,} live rows, {last_vacuum}",
             "Check below whether an old transaction blocks vacuum, or raise autovacuum_vacuum_cost_limit and "
             "autovacuum_max_workers.",
-            table.name,
+            where=table.name,
         )
     expected = FILLFACTORS.get(table.name)
     if expected is not None and table.fillfactor != expected:
@@ -74,7 +76,7 @@ def _table_findings(table: Any) -> Findings:
             "page, so updates must write to every index",
             f"ALTER TABLE {table.name} SET (fillfactor = {expected}); then run VACUUM FULL at a quiet time, or wait "
             "until the existing rows are replaced.",
-            table.name,
+            where=table.name,
         )
 
 
@@ -82,7 +84,7 @@ def transactions() -> Findings:
     """Check for long-running transactions and for old snapshots that block vacuum."""
     holders = health_sql.TRANSACTIONS.rows()  # oldest first
 
-    # An "ok" must admit what it could not see.
+    # Without pg_read_all_stats, an old transaction of another role goes unnoticed, so each "ok" mentions those.
     caveat = ""
     if hidden := sum(holder.seconds is None for holder in holders):
         caveat = f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)"
@@ -98,7 +100,7 @@ def _oldest_transaction_finding(holders: Sequence[Any], caveat: str) -> Finding:
         return Finding(Grade.OK, "transactions", f"the oldest is {seconds:.0f} s old{caveat}")
 
     text = f"{_describe(oldest)} has been open for {seconds:.0f} s: jobs may be waiting for keys that it has locked"
-    return Finding(Grade.WARN, "transactions", text, _remedy(oldest), oldest.name)
+    return Finding(Grade.WARN, "transactions", text, _remedy(oldest), where=oldest.name)
 
 
 def _oldest_snapshot_finding(holders: Sequence[Any], caveat: str) -> Finding:
@@ -108,11 +110,11 @@ def _oldest_snapshot_finding(holders: Sequence[Any], caveat: str) -> Finding:
 
     worst = max(old_holders, key=lambda holder: holder.behind)
     text = f"{_describe(worst)} holds back vacuum by {worst.behind:,} transactions"
-    return Finding(Grade.WARN, "snapshots", text, f"Dead rows stay until it ends. {_remedy(worst)}", worst.name)
+    return Finding(Grade.WARN, "snapshots", text, f"Dead rows stay until it ends. {_remedy(worst)}", where=worst.name)
 
 
 def _has_known_age(holder: Any) -> bool:
-    """A replication slot or a standby has no start time, and that of another role's session may be hidden."""
+    """Return False for a replication slot or a standby, which have no start time, and for a session whose age is hidden."""
     return holder.kind in {"session", "prepared transaction"} and holder.seconds is not None
 
 

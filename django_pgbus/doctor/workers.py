@@ -1,4 +1,10 @@
-"""The checks of `pgbus_doctor` for the workers: their heartbeats, their versions, and the features that they support."""
+"""
+The checks of `pgbus_doctor` for the workers: their heartbeats, their versions, and the features that they support.
+
+A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+
+A worker is *gone* once it has long been unresponsive and holds no work. `mark_gone()` sets `is_gone` on such workers.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +48,7 @@ def versions() -> Findings:
             "workers",
             f"run pgbus {listing}; this code has {own_version}",
             "This is expected during a deployment. Afterwards, restart the workers that run the old version.",
-            other_versions[0],
+            where=other_versions[0],
         )
     elif workers:
         yield Finding(Grade.OK, "workers", f"{len(workers)} running, all of version {own_version}")
@@ -77,12 +83,13 @@ def heartbeats() -> Findings:
             f"{len(stopped_workers)} worker(s) stopped sending heartbeats: {first_few(descriptions, MAX_LISTED_NAMES)}",
             "Check whether the process was killed, hangs or lost its database connection. Running workers requeue its "
             "jobs, and this warning ends once it holds no work and has been unresponsive for five minutes.",
-            stopped_workers[0].name,
+            where=stopped_workers[0].name,
         )
 
 
 def required_features() -> Findings:
     """Check that a running worker can take the jobs that were parked because another worker lacks their features."""
+    # Read the keys under which such jobs are parked. `after=""` starts at the first key.
     keys = blocked_executions.awaited_keys(requirements.WAITS_FOR, after="", limit=MAX_AWAITED_KEYS)
     if not keys:
         yield Finding(Grade.OK, "features", "no job waits for a newer worker")
@@ -90,7 +97,8 @@ def required_features() -> Findings:
 
     workers = worker_stats.workers()
     for key in keys:
-        # A key names a queue, and either features of pgbus ("mail: ordered,on-failure") or the project's missing code.
+        # A key names a queue, and either features of pgbus ("mail: ordered,on-failure") or code of the project that a
+        # worker lacks. `Need.from_key()` returns that code, such as a task, or None if the key names features.
         queue, features = requirements.parse_key(key)
         if need := Need.from_key(key):
             yield _missing_code_finding(queue, need)
@@ -105,18 +113,19 @@ def _missing_code_finding(queue: str, need: Need) -> Finding:
         f"jobs in {queue!r} wait for a worker whose code has the {need.kind} {need.name!r}",
         "Start a worker of the new release for this queue, or cancel the jobs. `pgbus status` shows how long "
         "they wait. Another deploy without that code can end the wait sooner.",
-        queue,
+        where=queue,
     )
 
 
 def _missing_features_finding(queue: str, features: frozenset[str], workers: Sequence[WorkerStats]) -> Finding:
+    """Warn if one of the queue's workers has all the features, and so can still run the jobs. Otherwise, fail."""
     able_workers = sum(features.issubset(worker.features) for worker in worker_stats.serving(queue, workers))
     return Finding(
         Grade.WARN if able_workers else Grade.FAIL,
         "features",
         f"jobs in {queue!r} require {', '.join(sorted(features))}, which {able_workers or 'none'} of its workers support",
         "Upgrade django-pgbus on every worker of this queue. The jobs wait without using attempts.",
-        queue,
+        where=queue,
     )
 
 
@@ -135,7 +144,7 @@ def overrides() -> Findings:
             "overrides",
             f"older workers ignore the limits that are set at run time, except pauses: {listing}",
             "Upgrade django-pgbus on every worker. Until then, these workers apply the declared limits.",
-            older_names[0],
+            where=older_names[0],
         )
     else:
         yield Finding(Grade.OK, "overrides", "all workers apply the limits that are set at run time")

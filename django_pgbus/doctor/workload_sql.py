@@ -7,8 +7,9 @@ from django_pgbus.queues.fragments import PAUSED
 #
 # `in_line` and `later` find the queue names in the tables of ready and of delayed jobs. Each is a loose index scan: it jumps
 # from one name to the next until that is NULL, and so takes one step per queue however many jobs it has.
-# `counted` adds each queue's ready or running jobs to its delayed jobs that are due, and stops at the parameter `counted`.
-# Its ORDER BY clauses match the indexes. `paused_until` is NULL for a pause that lasts until someone resumes the queue.
+# The step `counted` then counts each queue's ready or running jobs, and its delayed jobs that are due. It stops counting at
+# the parameter of the same name, and its ORDER BY clauses match the indexes.
+# `paused_until` is NULL for a pause that lasts until someone resumes the queue.
 BACKLOGS = Statement(
     sql=f"""
     WITH RECURSIVE in_line AS (

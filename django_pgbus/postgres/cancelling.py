@@ -1,4 +1,9 @@
-"""Cancel the statement that a database session is running."""
+"""
+Cancel the statement that a database session is running.
+
+A *session* is a psycopg connection. It is *direct* if no pooler lies between it and the server. To *break off* a session
+is to shut down its socket.
+"""
 
 from __future__ import annotations
 
@@ -58,11 +63,17 @@ class Cancellation:
         self._accepted_requests = 0
 
     def advance(self) -> bool:
-        """Take the next step if it is due, and return whether any remain. Any thread may call this."""
+        """
+        Send another cancel request if one is due, or break off the connection if the requests have had no effect.
+
+        Return True if the caller should call again while the statement runs, and False once the connection is broken off.
+        Any thread may call this.
+        """
         now = time.monotonic()
         if now < self._next_request_at:
             return True
 
+        # A pooler accepts and ignores cancel requests while the statement waits for a server connection.
         is_ignored_by_pooler = self._accepted_requests >= MAX_POOLER_REQUESTS and not is_direct(self._session)
         if now >= self._deadline or is_ignored_by_pooler:
             _break_off(self._session)
@@ -110,7 +121,8 @@ def abort_on_disconnect(session: Any) -> None:
 
     vars(session)["pgbus_direct"] = False  # If the statement fails, it is not tried again.
     with contextlib.suppress(psycopg.DatabaseError):
-        # Behind a pooler, this applies nothing and returns False.
+        # Behind a pooler, this applies nothing and returns False. Settings that the project has configured stay as they
+        # are, except `idle_session_timeout`, which would fail a job that pauses before a query.
         vars(session)["pgbus_direct"] = optional_settings.apply(
             session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
         )

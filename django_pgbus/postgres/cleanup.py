@@ -1,4 +1,8 @@
-"""Clean up connections that user code leaves open or broken, and keep its failed queries from aborting a transaction."""
+"""
+Clean up connections that user code leaves open or broken, and keep its failed queries from aborting a transaction.
+
+A *connection* is Django's wrapper, and a *session* is the psycopg connection inside it.
+"""
 
 from __future__ import annotations
 
@@ -36,14 +40,18 @@ def is_changed(connection: Any) -> bool:
     state = state_of(session)
     if state is None:  # No job has used the session.
         return False
-    if driver_options(session) != state.options:  # Setting `read_only`, for example, sends no statement to notice.
+    # Most changes are noticed in the statements that a job sends. Setting an attribute of the session, such as
+    # `read_only`, sends none, so compare the attributes with their values at the start.
+    if driver_options(session) != state.options:
         mark_changed(session)
     return state.changed
 
 
 def close(connection: Any) -> None:
     """Close a connection that no thread is using, whatever state it is in and whichever thread opened it."""
-    if is_changed(connection):  # The next job must not find its advisory locks, for example, still held.
+    # The server releases a closed session's advisory locks only after a delay, so the next job could find them still
+    # held. `discard()` releases them now.
+    if is_changed(connection):
         discard(connection.connection)
     with contextlib.suppress(Exception), shared(connection):
         connection.close()
@@ -95,6 +103,7 @@ def restore_connections(alias: str) -> Iterator[None]:
 
 def _restore(alias: str, depth_before: int) -> bool:
     """Clean up after user code, and return whether an `atomic()` block inside the caller's had to be rolled back."""
+    # The caller has no transaction to preserve, so whatever the code has left open can simply be closed.
     if depth_before == 0:
         _close_unusable_connections()
         return False
@@ -124,6 +133,8 @@ def savepoint_per_query(alias: str) -> Iterator[None]:
 
     def guard(execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         nonlocal is_in_guard
+        # Outside a transaction, a failure has nothing to abort. A savepoint command must not be wrapped in another
+        # savepoint, because releasing that one would also release a savepoint that was created inside it.
         if is_in_guard or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
             return execute(sql, params, many, context)
         is_in_guard = True

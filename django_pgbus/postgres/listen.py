@@ -4,6 +4,8 @@ Receive PostgreSQL notifications (LISTEN/NOTIFY) on a dedicated connection.
 After a connection loss, the caller reconnects and polls once for the work that it missed. A self-test checks that
 notifications arrive. Behind a transaction pooler LISTEN is never sent, because the server session is shared with other
 clients. The worker then only polls.
+
+A notification is a JSON list. A *session* is the psycopg connection inside a Django connection.
 """
 
 from __future__ import annotations
@@ -29,12 +31,13 @@ POOLER_TEST_ROUNDS: Final = 5
 
 class Calm(list[Any]):
     """
-    A notification whose sender skips none after it, so the receiver need not keep polling.
+    A notification after which its sender will also notify of its next job, so the receiver need not keep polling.
 
-    A busy producer sends an ordinary notification for only some of its jobs; see `queues/wake.py`.
+    A busy producer sends an ordinary notification instead, and for only some of its jobs; see `queues/wake.py`.
 
-    Its payload ends with a space. Older workers match the exact length of the list and would ignore one with another
-    item, but their JSON parser skips the space. Older producers never send it, and may skip notifications.
+    A calm payload is marked by a space at its end. An extra item in the list would not do, because older workers ignore a
+    list of another length, whereas their JSON parser skips the space. Older producers never add the space, which is
+    right, because they may skip notifications.
     """
 
     __slots__ = ()
@@ -74,6 +77,8 @@ class Listener:
         self._is_pooled = self._session.info.backend_pid != _server_pid(self._session)
         self._is_listening = False
         if not self._is_pooled:
+            # These settings turn off the idle timeout, among others. Behind a pooler they would reach other clients, and
+            # `self_test()` decides there whether to listen.
             self._session.execute(BASE_SETTINGS.sql.encode())
             self._listen()
 
@@ -121,6 +126,7 @@ class Listener:
             return self._test_notification_from(another)
 
     def _test_notification_from(self, sender: psycopg.Connection[Any]) -> tuple[bool, list[Any]]:
+        """Return whether a test notification from `sender` arrives in time, and the others that have arrived before it."""
         token = uuid.uuid4().hex
         sender.execute("SELECT pg_notify(%s::text, %s::text)", [CHANNEL, json.dumps(["test", token])])
         others: list[Any] = []

@@ -1,10 +1,12 @@
 """
 Limit for how long a thread that serves all consumer groups or live clients of a process waits for a lock.
 
-A rewind, for example, locks a group's rows until its caller commits. The thread repeats its own statements later. Nothing
-would repeat those of a signal's receiver, so they keep the project's own limit.
+A rewind, for example, locks a group's rows until its caller commits, and would hold up all other groups. So the thread
+gives up after `LIMIT`, and repeats its statement later. Nothing would repeat the statements of a signal's receiver, so
+these run with the `lock_timeout` that the project has configured.
 
-`LOCK_WAITS.hold()` sets `lock_timeout` for all later statements of the thread's connection.
+`LOCK_WAITS.hold()` sets `lock_timeout` for all later statements of the thread's connection. pgbus's signals call their
+receivers inside the context manager `signals.this_thread.around_receivers`.
 """
 
 from __future__ import annotations
@@ -29,13 +31,16 @@ def limit() -> None:
     """Apply the limit to this thread's dedicated connection, except while the receivers of a signal run."""
     project_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
     LOCK_WAITS.hold(lock_timeout=LIMIT)
-    # pgbus's signals call their receivers inside this context manager.
     signals.this_thread.around_receivers = partial(_lifted, connections[database()], project_limit)
 
 
 @contextlib.contextmanager
 def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[None]:
-    """Restore the project's own limit at a receiver's first query, because most make none."""
+    """
+    Use the project's `lock_timeout` in the block, and `LIMIT` again after it.
+
+    The timeout is changed only at the block's first query, because most receivers make none.
+    """
     is_lifted = False
 
     def lift(execute: Any, *arguments: Any) -> Any:
@@ -45,13 +50,15 @@ def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[Non
             LOCK_WAITS.hold(lock_timeout=project_limit)
         return execute(*arguments)
 
-    connection.execute_wrappers.insert(0, lift)  # before the wrapper that carries the settings through a pooler
-    signals.this_thread.around_receivers = contextlib.nullcontext  # A nested signal must not restore the limit.
+    # Behind a pooler, another wrapper sends the settings with each statement. `lift` must change them before it does.
+    connection.execute_wrappers.insert(0, lift)
+    # If a receiver sends a signal itself, the end of that signal must not bring back `LIMIT` while the receiver runs.
+    signals.this_thread.around_receivers = contextlib.nullcontext
     try:
         yield
     finally:
         signals.this_thread.around_receivers = partial(_lifted, connection, project_limit)
         connection.execute_wrappers.remove(lift)
         if is_lifted:
-            with contextlib.suppress(Exception):  # A new connection or a rollback restores the limit too.
+            with contextlib.suppress(Exception):  # If this fails, the rollback or reconnect brings back `LIMIT`.
                 LOCK_WAITS.hold(lock_timeout=LIMIT)

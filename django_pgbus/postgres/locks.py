@@ -3,6 +3,9 @@ The order in which pgbus locks rows, to avoid deadlocks.
 
 A transaction that locks rows of several tables locks the tables in this order, and the rows of each table by ascending
 key. Rows that the transaction inserts are exempt, because only an insert of the same key can wait for them.
+
+`LOCK_ORDER` lists the tables in that order, without their prefix "pgbus_". Each value is a note on who locks the table,
+or on why it has its place.
 """
 
 from typing import Final

@@ -1,4 +1,8 @@
-"""Apply session settings that a server may refuse, and that must not reach the other clients of a pooler."""
+"""
+Apply session settings that a server may refuse, and that must not reach the other clients of a pooler.
+
+A *session* is a psycopg connection. It is *direct* if no pooler lies between it and the server.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,9 @@ from psycopg.rows import dict_row
 
 from django_pgbus.postgres.statement import Statement
 
-# `pid` is the one that the client was told at login. A pooler makes that up, and then nothing is set.
-# Only `source` tells whether the project has set a value, because an unset `tcp_*` setting shows the system's default.
+# Apply `settings`, a JSON object of names and values, to the session. A setting that the project has configured stays as
+# it is, unless it is named in `overriding`. Only `source` tells that, because an unset `tcp_*` setting shows the system's
+# default. `pid` is the process id that the client was told at login. A pooler makes that up, and then nothing is set.
 APPLY = Statement(
     sql="""
     SELECT pg_backend_pid() = %(pid)s::bigint AS is_direct,

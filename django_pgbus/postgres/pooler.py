@@ -34,6 +34,7 @@ class LocalSettingsWrapper:
     def __init__(self, connection: Any) -> None:
         self._settings: dict[str, str] = {}
         self._prefix = LocalSettings({})
+        # This cursor binds parameters on the client, even if the project has chosen `server_side_binding`.
         connection.connection.cursor_factory = Cursor
         connection.execute_wrappers.append(self)
 
@@ -50,6 +51,8 @@ class LocalSettingsWrapper:
         """Django calls this for every statement of the connection, including those of the project's signal receivers."""
         # For a receiver's `iterator()`, psycopg puts the text inside DECLARE, which accepts only a query.
         declares_cursor = isinstance(context["cursor"].cursor, ServerCursor)
+        # Only a single query or write gets the settings. `executemany()` and commands such as SAVEPOINT are sent
+        # unchanged.
         if many or declares_cursor or command_of(sql) not in PREFIXED_COMMANDS:
             return execute(sql, params, many, context)
         return self._prefix.send_before(execute, sql, params, context)

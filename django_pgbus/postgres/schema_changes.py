@@ -5,6 +5,9 @@ A statement that waits for a table lock blocks every later statement on that tab
 releases all its locks, reports the sessions that are in its way, and tries again.
 
 The SQL here runs on the connection that is being migrated, which need not be the pgbus alias.
+
+A *blocker* is a transaction that is in the way of the change. Timeouts that the project has set for the role or database
+are turned off ("0") during a change, because they are meant for the application.
 """
 
 from __future__ import annotations
@@ -97,16 +100,20 @@ def run_with_retries(
 
     title: such as "Migration pgbus.0014_interrupt_requested".
     concurrently: `change` builds or drops indexes concurrently. It runs outside a transaction and must be repeatable.
+    pause: called with the seconds to wait between two tries.
     """
     started_at = time.monotonic()
     report_at = started_at
     index_lock_milliseconds = WEAK_LOCK_MILLISECONDS
     vacuumed_tables: set[str] = set()
     while True:
-        locked_names: list[str] = []
+        locked_names: list[str] = []  # `_tracking_names()` fills in the tables and indexes of a statement that fails.
         try:
             with ExitStack() as stack:
                 stack.enter_context(_tracking_names(connection, locked_names))
+                # Limit the wait for locks. A concurrent build has no transaction, and so needs a timeout for the whole
+                # session. Behind a pooler that would reach other clients, so look for old transactions before building
+                # instead.
                 if not concurrently:
                     stack.enter_context(_short_transaction(connection, vacuumed_tables))
                 elif _is_pooled(connection):
@@ -118,7 +125,7 @@ def run_with_retries(
             if not is_conflict(error):
                 raise
             blockers = _blockers(connection, locked_names, snapshots=concurrently)
-            # The next try makes their autovacuum give way.
+            # Autovacuum may be the blocker of these tables. The next try first makes PostgreSQL cancel it.
             vacuumed_tables = {blocker.table for blocker in blockers if blocker.holds_vacuum_lock}
             obstacle = _describe(locked_names, blockers)
 
@@ -133,12 +140,14 @@ def run_with_retries(
         if now >= report_at:
             report_at = now + REPORT_SECONDS
             sys.stderr.write(f"\n{title} is waiting for {obstacle}. Retrying for up to {seconds_left:.0f} seconds.\n")
-        # Each try builds the index from the start, so keep the tries few. A timeout of 0 would mean none.
+        # Each try builds a concurrent index from the start, so double its timeout to need fewer tries. Stay above 0,
+        # which would turn the timeout off.
         index_lock_milliseconds = max(1, min(index_lock_milliseconds * 2, int(seconds_left * 1000)))
         pause(PAUSE_SECONDS)
 
 
 def _blockers(connection: Any, names: list[str], *, snapshots: bool) -> list[_Blocker]:
+    """Return the oldest blockers of these tables or indexes. With `snapshots`, an open snapshot counts as blocking too."""
     rows = _query(connection, BLOCKERS, {"names": names, "snapshots": snapshots})
     return [_Blocker(*row) for row in rows]
 
@@ -164,7 +173,8 @@ def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[N
         if not is_setting_timeout and command not in SAVEPOINT_COMMANDS:
             now = time.monotonic()
             wait_until = deadline or now + LOCK_MILLISECONDS / 1000
-            # The first statement that may lock a table starts the clock. A slow check before it blocks nobody.
+            # The shared deadline starts at the first statement that may lock a whole table, such as ALTER TABLE. A slow
+            # SELECT or UPDATE before that does not block the table, and so must not use up the time.
             if command not in {"SELECT", "UPDATE"}:
                 deadline = wait_until
             # The minimum lets the last statements of a long migration wait for a lock that is about to be released.
@@ -185,7 +195,8 @@ def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[N
             _query(connection, f"LOCK TABLE {table} IN SHARE UPDATE EXCLUSIVE MODE")
         with connection.execute_wrapper(limit):
             yield
-        _set(connection, project_timeouts, local=True)  # This transaction may be a savepoint in the caller's.
+        # If this block is only a savepoint, the caller's transaction continues and needs its own timeouts back.
+        _set(connection, project_timeouts, local=True)
 
 
 def _is_pooled(connection: Any) -> bool:
@@ -196,7 +207,11 @@ def _is_pooled(connection: Any) -> bool:
 
 @contextmanager
 def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
-    """Stand in for `lock_timeout` behind a pooler, where a session setting would reach other clients."""
+    """
+    Stand in for `lock_timeout` behind a pooler, where a session setting would reach other clients.
+
+    Before each concurrent index statement, fail as a lock timeout would if a blocker is older than `lock_milliseconds`.
+    """
 
     def check(execute: Any, sql: str, *arguments: Any) -> Any:
         if "CONCURRENTLY" in without_comments(sql).upper():

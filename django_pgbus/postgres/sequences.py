@@ -21,4 +21,4 @@ def advance(name: str, highest: int, *, using: str | None = None) -> bool:
     """
     with connections[using or database()].cursor() as cursor:
         cursor.execute(ADVANCE.sql, {"name": name, "highest": highest, "steps": MAX_STEPS})
-        return cursor.fetchone() is not None
+        return cursor.fetchone() is not None  # There is a row only if the sequence was behind.

@@ -3,6 +3,9 @@ Track whether jobs have changed a database session, by reading the statements th
 
 A changed session (after SET, for example) is closed, so that it cannot affect the next job. Asking the server about
 changes would cost every job a round trip, whereas wrongly assuming a change costs only one reconnect.
+
+A *session* is the psycopg connection inside a Django connection. A *scope* stands for one run of a job, and is closed
+when that run ends.
 """
 
 from __future__ import annotations
@@ -24,6 +27,8 @@ _FLAGS: Final = re.IGNORECASE | re.DOTALL
 _START_OF_ORM_STATEMENT: Final = re.compile(
     r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "'
 )
+# Matches SQL whose effect stays with the session after the commit, such as a setting, a temporary table, a cursor WITH
+# HOLD or a session-level advisory lock. DO and CALL count too, because they can run anything.
 _OUTLASTS_TRANSACTION: Final = re.compile(
     r"""(?:^|;)\s*+(?:
         SET\s++(?!LOCAL\s|TRANSACTION\s|CONSTRAINTS\s)
@@ -81,6 +86,8 @@ class SessionState:
 
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
+        # django-tenants sends `SET search_path` before its queries. That needs no new session, because the cleanup after
+        # the job selects the public schema again if the path has changed.
         if self.has_tenants and command_of(sql) == "SET":
             code = without_comments(sql)
             if _ONLY_SEARCH_PATH.fullmatch(code):
@@ -130,7 +137,12 @@ def mark_changed(session: Any) -> None:
 
 
 def keep_out_of_pool(session: Any) -> None:
-    """Close a changed session that is about to return to a pool, if psycopg no longer has the private `_expire_at`."""
+    """
+    Close a changed session that is about to return to Django's pool, where the next job would get it.
+
+    This is a fallback. `mark_changed()` normally makes the pool replace the session, by setting psycopg's private
+    `_expire_at`, but another version of psycopg may lack that attribute.
+    """
     state = state_of(session)
     if state and state.changed and state.is_pooled and not hasattr(session, "_expire_at"):
         session.pgconn.finish()  # close() may return the session to its pool.
@@ -157,6 +169,7 @@ def changes_session(sql: str) -> bool:
 
 
 def _is_plain_orm_statement(sql: str) -> bool:
+    """Return whether this is a single statement in the ORM's style that takes no advisory lock and changes no setting."""
     if not _START_OF_ORM_STATEMENT.match(sql) or ";" in sql:
         return False
     lower_sql = sql.lower()
@@ -164,6 +177,12 @@ def _is_plain_orm_statement(sql: str) -> bool:
 
 
 def _changes_session(sql: str) -> bool:
+    """
+    Look for a command with a lasting effect (such as SET or LISTEN), a `set_config()` that is not local, or a lone call.
+
+    A lone call is a SELECT that only calls a function, such as `SELECT set_tenant(7)`. It counts as a change unless the
+    function is known to be harmless.
+    """
     code = LITERAL_OR_COMMENT.sub(_blank_unless_name, sql)
     if _OUTLASTS_TRANSACTION.search(code):
         return True

@@ -6,6 +6,7 @@ from django_pgbus.postgres.statement import Statement
 
 LOCK_TIMEOUT = Statement(sql="SELECT current_setting('lock_timeout') AS lock_timeout")
 
+# Set `lock_timeout` for the rest of the transaction. NULL leaves it as it is.
 SET_LOCK_TIMEOUT = Statement(
     sql="""
     SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
@@ -13,8 +14,8 @@ SET_LOCK_TIMEOUT = Statement(
 )
 
 # Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one.
-# Turn JIT off, because the planner expects one consumer group's backlog in every group, and compiling then takes longer
-# than the query. `before` and `jit` are the previous values, for `RESTORE_TIME`.
+# Also turn JIT off. If one consumer group has a large backlog, the planner expects as many rows for every group, and
+# compiles a query for longer than it takes to run. `before` and `jit` are the previous values, for `RESTORE_TIME`.
 LIMIT_TIME = Statement(
     sql="""
     SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
@@ -35,6 +36,9 @@ RESTORE_TIME = Statement(
 # therefore closed with nextval(), which also needs only the USAGE privilege. setval() is used only for a larger gap,
 # which other sessions cannot use up between two function calls. The advisory lock prevents two concurrent setval()
 # calls. The gap is measured with nextval() because pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
+#
+# The target is `highest`. No row is returned if the sequence has reached it, or if the role lacks USAGE. The number 20620
+# is only the seed of the hash that turns the sequence's name into the key of the advisory lock.
 ADVANCE = Statement(
     sql="""
     WITH behind AS MATERIALIZED (
@@ -65,6 +69,7 @@ ADVANCE = Statement(
     """
 )
 
+# The planner's estimate of a table's rows, which needs no scan. It is -1 before the first VACUUM or ANALYZE.
 ESTIMATE = Statement(
     sql="""
     SELECT reltuples::float8 AS number
@@ -92,7 +97,7 @@ MISSING_PRIVILEGES = Statement(
     """
 )
 
-# The two arrays pair each column with its table.
+# Return whether all these columns exist. The two arrays pair each column with its table.
 HAS_COLUMNS = Statement(
     sql="""
     SELECT count(attname) = count(*) AS has_all

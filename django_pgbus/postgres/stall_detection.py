@@ -12,6 +12,8 @@ and checks whether the server is running the statement:
 
 Waiting time is summed over psycopg's polls of the socket, so time during which this process was suspended does not
 count.
+
+The second connection is the *probe*. A *session* is a psycopg connection, or the server process behind it.
 """
 
 from __future__ import annotations
@@ -34,9 +36,11 @@ MAX_POLL_SECONDS: Final = 0.2
 FINAL_WAIT_SHARE_OF_STALL: Final = 0.2
 CONNECT_TIMEOUT_SECONDS: Final = 3
 
-# Find the stalled session. A pid can be reused, or belong to another server, so the session's application name and age
-# must match too. Behind a pooler the pid is unknown, so any session with that name and a slow statement matches.
-# The probe's own pid shows whether there is a pooler. The age may be off by a minute plus 1 %, as two clocks measure it.
+# From the probe, find the stalled session, and whether it is working on a statement.
+# Without a pooler (the server's pid for the probe is `probe_pid`), look for `pid`. A pid can be reused, or belong to
+# another server, so the session must also be `age` seconds old. Two clocks measure that, so allow a minute plus 1 %.
+# Behind a pooler the pid is unknown, so any session of the same application name matches if its last statement began more
+# than `slow` seconds ago.
 FIND_SESSION = Statement(
     sql="""
     SELECT pid, state NOT LIKE 'idle%%' AND wait_event_type IS DISTINCT FROM 'Client' AS is_working
@@ -107,6 +111,8 @@ class StallDetector:
             awaited_event = next(gen)
             while True:
                 ready_event = yield awaited_event
+                # Any data from the server ends the silence. Otherwise take one step in `_silence()`, which counts the
+                # time, asks the server when that is due, and raises `NoAnswer` if the connection is dead.
                 if ready_event:
                     silence = None
                 else:
@@ -128,6 +134,7 @@ class StallDetector:
                 yield from self._polls_for(self._stall_seconds * FINAL_WAIT_SHARE_OF_STALL)
                 if self._ask_server(terminate=True) is not _SessionActivity.WORKING:
                     break
+            # UNKNOWN means that the probe itself has failed. Only such failures in a row count.
             failed_checks = failed_checks + 1 if activity is _SessionActivity.UNKNOWN else 0
         raise NoAnswer(f"no answer for {self.silent_for:.0f} s, and no sign that the server is running the statement")
 
@@ -144,6 +151,7 @@ class StallDetector:
 
         If it is not and `terminate` is true, end the stalled server session to release its locks.
         """
+        # This detector watches a probe, which gets no probe of its own. Its silence alone counts as a dead connection.
         if self._open_probe is None:
             return _SessionActivity.NOT_WORKING
         try:
@@ -163,6 +171,7 @@ class StallDetector:
                 is_working_by_pid = dict(probe.execute(FIND_SESSION.sql.encode(), session_filter).fetchall())
                 if any(is_working_by_pid.values()):
                     return _SessionActivity.WORKING
+                # Behind a pooler, our pid is made up and so is not among these. The right session is then unknown.
                 if terminate and self._pid in is_working_by_pid:
                     probe.execute(END_SESSION.sql.encode(), {"pid": self._pid})
         except psycopg.Error:

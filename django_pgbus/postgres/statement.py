@@ -68,6 +68,7 @@ class Statement:
         return self._run(params, lambda cursor: int(cursor.rowcount))
 
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
+        """Run the statement, and return what `read` takes from its cursor."""
         connection = connections[database()]
         # Only a dedicated connection has cached cursors, and they are useless once it has reconnected.
         cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
@@ -182,7 +183,12 @@ class CursorCache:
         self._cursors: dict[str, Any] = {}
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
-        """Run the statement on its cached cursor. That is taken out meanwhile, so that a failure drops it."""
+        """
+        Run the statement on its cached cursor, and return what `read` takes from that cursor.
+
+        The cursor leaves the cache while it runs, so one that has failed is not used again. Nor is one with a large
+        result, which it would keep in memory.
+        """
         cursor = self._cursors.pop(text, None) or self._new_cursor(text)
         execute(cursor, text, params)
         answer = read(cursor)
@@ -198,6 +204,7 @@ class CursorCache:
 
         The project's receivers use this connection too, so other cursors keep the binding that the project has chosen.
         """
+        # psycopg would parse the placeholders of a long statement again each time, which `_LongStatementCursor` avoids.
         factory = ServerBindingCursor if len(text) <= MAX_CACHED_CHARACTERS else _LongStatementCursor
         project_factory = self.session.cursor_factory
         self.session.cursor_factory = factory

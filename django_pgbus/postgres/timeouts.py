@@ -1,4 +1,9 @@
-"""Limit how long a statement waits for locks, or runs."""
+"""
+Limit how long a statement waits for locks, or runs.
+
+A *transition* is a function that updates some items, such as jobs, in one transaction. It gets the items and the
+`lock_timeout` that it must set, or None to leave that unchanged.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,6 @@ from django_pgbus.postgres.retrying import is_lock_timeout, retrying
 
 Item = TypeVar("Item")
 T = TypeVar("T")
-# A function that updates the given items in one transaction. Its second argument is the `lock_timeout` to set.
 Transition = Callable[[Sequence[Item], str | None], T]
 
 BATCH_LOCK_TIMEOUT = "100ms"
@@ -45,11 +49,13 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
 
 
 def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
+    """Run the transition in a transaction and return its result, or None if it has timed out on a lock."""
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
     applied_timeout = None if connections[database()].in_atomic_block else lock_timeout
 
     def try_once() -> T | None:
         try:
+            # `bounded()` makes the server end the transaction if this worker freezes in it.
             with transaction.atomic(using=database()), bounded():
                 return transition(items, applied_timeout)
         except OperationalError as error:
@@ -73,6 +79,7 @@ def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
     Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
     timeout. `restore=False` saves a statement if the transaction ends with the block.
     """
+    # This also turns JIT off, and returns the previous values of both settings.
     previous = sql.LIMIT_TIME.row(most=milliseconds)
     yield
     if restore:

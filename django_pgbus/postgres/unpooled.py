@@ -1,4 +1,9 @@
-"""Create a Django connection that logs in like the project's pooled connections, but stays outside their pool."""
+"""
+Create a Django connection that logs in like the project's pooled connections, but stays outside their pool.
+
+There are two kinds of pool: Django's own, which is `OPTIONS["pool"]`, and that of a backend from
+django-db-connection-pool, which `_has_own_pool()` recognises.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +31,8 @@ def unpooled(backend: type[Any], settings: dict[str, Any], alias: str) -> Any:
         connection = plain_backend(settings, alias)
         connection.get_connection_params = get_params  # type: ignore[method-assign]
 
+    # With these pool options, the login may come from the pool and not from the settings. Django connects through
+    # `connection.Database`, so replace that with an object that connects as the pool would.
     pool_supplies_login = isinstance(pool, dict) and ("connection_class" in pool or "conninfo" in pool)
     if pool_supplies_login:
         connection.Database = _PoolLogin(pool)

@@ -103,6 +103,7 @@ def storable(text: str) -> str:
     text = text.replace("\x00", "\\x00")
     if text.isascii():
         return text
+    # If the encoding is unknown or has no codec here, only ASCII is certain to be storable.
     codec = CODECS.get(server_encoding(), "ascii")
     return text.encode(codec, "backslashreplace").decode(codec)
 

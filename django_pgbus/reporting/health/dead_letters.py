@@ -1,4 +1,9 @@
-"""The problems of tasks that have dead letters. A *recent* dead letter is one from the last hour."""
+"""
+The problems of tasks that have dead letters. A *recent* dead letter is one from the last hour.
+
+Counting stops at a cap. A `Count` whose `more` is set is only a lower bound, and is shown as "10,000+". A problem links
+to the admin page of the model `page`, with `query` appended to its URL, or with `retry` appended for the retry button.
+"""
 
 from __future__ import annotations
 
@@ -40,13 +45,16 @@ def dead_tasks(within: timedelta | None = None) -> list[DeadTask]:
         return []
 
     cap = queue_stats.MAX_COUNT
+    # Read the newest `reach` dead letters, and return at most `limit` tasks. One row above the cap shows that there are
+    # more.
     rows = DEAD_TASKS.rows(within=within, reach=cap + 1, sample=ERROR_SAMPLE_ROWS, limit=MAX_LISTED_NAMES)
     return [_dead_task(row, cap) for row in rows]
 
 
 def _dead_task(row: Any, cap: int) -> DeadTask:
-    # The statement reads only the newest `cap` + 1 dead letters of all tasks together. If it has found that many, any
-    # task may have more. It can have missed recent ones only if all that it has read were recent.
+    # `row.number` and `row.recent` count this task's dead letters, and `row.total` and `row.all_recent` those of all
+    # tasks. The statement reads only the newest `cap` + 1 dead letters of all tasks together. If it has found that many,
+    # any task may have more. It can have missed recent ones only if every dead letter that it has read was recent.
     has_unread = row.total > cap
     has_unread_recent = row.all_recent > cap
     return DeadTask(
@@ -91,6 +99,7 @@ def _task_problem(task: DeadTask, subject: str) -> Problem:
 
 
 def _problem_of_other_tasks(listed_tasks: Sequence[DeadTask]) -> Iterator[Problem]:
+    # Every listed task carries the same totals of all tasks, so the first will do.
     any_task = listed_tasks[0]
     unlisted = any_task.count_of_all_tasks.number - sum(task.count.number for task in listed_tasks)
     unlisted_recent = any_task.recent_of_all_tasks.number - sum(task.recent.number for task in listed_tasks)
@@ -106,9 +115,10 @@ def _problem_of_other_tasks(listed_tasks: Sequence[DeadTask]) -> Iterator[Proble
 
 def describe_dead_letters(count: Count, exception: str = "", *, is_mixed: bool = False) -> str:
     """
-    Return a sentence such as "3 dead letters, ValueError." With `is_mixed`, that is only the commonest error.
+    Return a sentence that reads like "3 dead letters, ValueError".
 
-    It names only the error's class, because its message may contain a secret.
+    `is_mixed` means that the dead letters have different errors, of which `exception` is the commonest. The sentence
+    names only the error's class, because its message may contain a secret.
     """
     error = exception_class(exception).rpartition(".")[2][:MAX_NAME_CHARACTERS]
     if not error:

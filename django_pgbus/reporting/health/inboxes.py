@@ -1,4 +1,11 @@
-"""The problems of inboxes: no worker reads one, its broker cannot be used, or it may have missed messages."""
+"""
+The problems of inboxes: no worker reads one, its broker cannot be used, or it may have missed messages.
+
+An inbox can miss messages in two ways. `dropped` counts those that the broker may have deleted before the inbox read
+them. `lost` means that the broker has lost an unknown number. Both cover the last day.
+
+A problem's `page` names the admin page that deals with it, by its model. Its `where` names the object that it is about.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +39,9 @@ def problems(inbox: InboxStats) -> Iterator[Problem]:
 
 def _inbox_problem(inbox: InboxStats, *, code: str, cause: str, action: str) -> Problem:
     subject = gettext("Inbox %(name)s") % {"name": inbox.name}
-    return Problem(code, subject, cause, action, page="inboxstate", query="#inboxes", where=inbox.name)
+    return Problem(
+        code=code, subject=subject, cause=cause, action=action, page="inboxstate", query="#inboxes", where=inbox.name
+    )
 
 
 def dropped_text(inbox: InboxStats) -> str:

@@ -3,6 +3,8 @@ The problems of keys whose parked jobs do not move: halted keys, stuck locks and
 
 The admin shows them under Locks, which is the page of the model "semaphore". Its section "#stopped" lists the halted keys
 and the open breakers.
+
+A lock is *stuck* if its jobs have been parked for `STUCK_AFTER`, and it has not passed to another job in that time.
 """
 
 from __future__ import annotations
@@ -39,7 +41,8 @@ class StuckKey(ListedKey):
 
 def stuck_keys() -> list[StuckKey]:
     """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
-    # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key.
+    # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key. `holder` is the id of a
+    # job that has the key, and `waiter` that of a job parked behind it. `reach` limits how many locks are examined.
     rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_STUCK_KEYS)
 
     # A key's name may contain a secret, which only the arguments of its jobs reveal. A uniqueness key has no `holder`.
@@ -63,6 +66,7 @@ def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
     for key in keys:
         cause = gettext("Jobs have been parked behind this lock for %(age)s, and it has not been released.")
         cause %= {"age": age(key.seconds)}
+        # Cancelling does not interrupt a running sync job, so the advice then explains how to force it.
         if key.needs_force:
             action = gettext("See where its holder waits.") + f" {forcing.ADVICE}"
         else:
@@ -133,7 +137,9 @@ def _describe_breaker(breaker: OpenBreaker) -> str:
         task = breaker.task[:MAX_NAME_CHARACTERS]
         description += " " + gettext("It was opened by %(error)s in %(task)s.") % {"error": error, "task": task}
 
-    if breaker.excused_for:  # None if the breaker's longest wait, on which it depends, is unknown.
+    # A job's failures use no attempts until its waits add up to `excused_for` seconds. That is a multiple of the
+    # breaker's longest wait, and is None if that wait is unknown.
+    if breaker.excused_for:
         warning = gettext(
             "Failures during the outage use no attempts, but a job that keeps failing for more than %(age)s "
             "can become a dead letter."

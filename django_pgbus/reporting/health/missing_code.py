@@ -35,6 +35,7 @@ def unknown_tasks() -> list[str]:
     paths = []
     for row in sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)[:MAX_TASK_PATHS]:
         try:
+            # The topic tells whether the path should be a task, an event handler or a stream handler.
             load_path(row.task, kind_of(row.topic))
         except (Exception, SystemExit):  # Importing a user's module can raise anything.
             paths.append(row.task)
@@ -44,11 +45,17 @@ def unknown_tasks() -> list[str]:
 def problems(
     awaited: Sequence[AwaitedCode], parked: Mapping[str, Parked], unknown_paths: Sequence[str]
 ) -> Iterator[Problem]:
-    """Yield the problems of jobs that wait for new code or a newer pgbus, or whose tasks cannot be imported."""
+    """
+    Yield the problems of jobs that wait for new code or a newer pgbus, or whose tasks cannot be imported.
+
+    `awaited` lists the code for which jobs are parked. `parked` counts the parked jobs by their `waits_for`, and is empty
+    if it was not read. `unknown_paths` is the result of `unknown_tasks()`.
+    """
     for code in awaited:
         yield _awaited_code_problem(code)
 
     if parked:
+        # The count includes the jobs that wait for code, which were reported above.
         jobs_that_need_feature = without_awaited(parked["feature"].number, awaited)
         if jobs_that_need_feature:
             yield _missing_feature_problem(jobs_that_need_feature)
@@ -60,7 +67,8 @@ def problems(
 
 
 def _awaited_code_problem(code: AwaitedCode) -> Problem:
-    is_deployed = code.until is None  # The wait has no end while a running release has the code.
+    # `until` is when the jobs stop waiting. It is None while a running release has the code, so nothing needs deploying.
+    is_deployed = code.until is None
     return Problem(
         code="awaited_code",
         subject=list_names([code.need.name]),
@@ -72,7 +80,11 @@ def _awaited_code_problem(code: AwaitedCode) -> Problem:
 
 
 def _jobs_query(need: Need) -> str:
-    """Return the query string for the jobs that need this code. A search for "sync" would also list those of "sync-crm"."""
+    """
+    Return the query string that lists the jobs that need this code.
+
+    A task is matched by its exact name, because a search for "sync" would also list the jobs of "sync-crm".
+    """
     if need.kind == "group":  # The name is "STREAM/GROUP", which its jobs have as their topic.
         return search_query(need.name)
     return "?" + urlencode({"task": need.name})

@@ -1,4 +1,9 @@
-"""The statistics from which the problems are found. Each is a *part*, which is read, and may fail, on its own."""
+"""
+The statistics from which the problems are found. Each is a *part*, which is read, and may fail, on its own.
+
+A `Part` has a label and a function that reads it. The admin reads it only for a user who may view one of the models in
+its `pages`.
+"""
 
 from __future__ import annotations
 
@@ -43,29 +48,29 @@ class Part:
 # A lambda that only calls its function lets tests replace that function.
 PARTS: Final[dict[str, Part]] = {
     "queues": Part(
-        _("queues"), lambda: read_once(queue_stats.queues), ("queuestate", "message", "delayed", "deadletter")
+        _("queues"), lambda: read_once(queue_stats.queues), pages=("queuestate", "message", "delayed", "deadletter")
     ),
     "workers": Part(
         _("workers"),
         lambda: worker_stats.mark_gone(worker_stats.workers()),
-        ("worker", "queuestate", "streamlog", "subscription"),
+        pages=("worker", "queuestate", "streamlog", "subscription"),
     ),
-    "slots": Part(_("slots"), queues.slots_of_paused_queues, ("queuestate",)),
-    "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
-    "code": Part(_("jobs that wait for new code"), awaited_code, ("blockedexecution",)),
-    "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
-    "breakers": Part(_("circuit breakers"), open_breakers, ("semaphore",)),
-    "stuck": Part(_("stuck locks"), locks.stuck_keys, ("semaphore", "uniquenesskey")),
-    "dead": Part(_("dead letters"), dead_letters.dead_tasks, ("deadletter",)),
-    "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, ("subscription",)),
-    "alarms": Part(_("stream alerts"), stream_stats.alarms, ("streamlog",)),
-    "relays": Part(_("relays"), broker_stats.relays, ("streamlog",)),
-    "inboxes": Part(_("inboxes"), broker_stats.inboxes, ("inboxstate",)),
-    "schedules": Part(_("schedules"), schedules.troubled_schedules, ("schedule",)),
-    "unknown": Part(_("tasks of waiting jobs"), lambda: missing_code.unknown_tasks(), ("message",)),
-    "rates": Part(_("queue throughput"), current_rates, ("runcount",)),
-    "tables": Part(_("tables"), lambda: database.tables(), ("worker",)),
-    "held": Part(_("open transactions"), lambda: database.long_transactions(0.0), ("worker",)),
+    "slots": Part(_("slots"), queues.slots_of_paused_queues, pages=("queuestate",)),
+    "parked": Part(_("parked jobs"), concurrency_stats.parked, pages=("blockedexecution",)),
+    "code": Part(_("jobs that wait for new code"), awaited_code, pages=("blockedexecution",)),
+    "stopped": Part(_("halted keys"), stopped_counts, pages=("semaphore",)),
+    "breakers": Part(_("circuit breakers"), open_breakers, pages=("semaphore",)),
+    "stuck": Part(_("stuck locks"), locks.stuck_keys, pages=("semaphore", "uniquenesskey")),
+    "dead": Part(_("dead letters"), dead_letters.dead_tasks, pages=("deadletter",)),
+    "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, pages=("subscription",)),
+    "alarms": Part(_("stream alerts"), stream_stats.alarms, pages=("streamlog",)),
+    "relays": Part(_("relays"), broker_stats.relays, pages=("streamlog",)),
+    "inboxes": Part(_("inboxes"), broker_stats.inboxes, pages=("inboxstate",)),
+    "schedules": Part(_("schedules"), schedules.troubled_schedules, pages=("schedule",)),
+    "unknown": Part(_("tasks of waiting jobs"), lambda: missing_code.unknown_tasks(), pages=("message",)),
+    "rates": Part(_("queue throughput"), current_rates, pages=("runcount",)),
+    "tables": Part(_("tables"), lambda: database.tables(), pages=("worker",)),
+    "held": Part(_("open transactions"), lambda: database.long_transactions(0.0), pages=("worker",)),
 }
 
 

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 
 from django_pgbus.reporting.health.wording import list_names
 
+# With one of these problems, jobs wait and no worker can be expected to run them. The health status is then STALLED.
 STALLING_CODES: Final = frozenset({"jobs_without_workers", "overdue_jobs", "idle_workers"})
 # These problems are listed first, and the overview shows them in red.
 SERIOUS: Final = STALLING_CODES | {
@@ -47,7 +48,7 @@ class Problem:
         cls, names: Sequence[str], *, code: str, cause: str, action: str, page: str, query: str = "", retry: str = ""
     ) -> Problem:
         """Return a problem whose subject is a list of names."""
-        return cls(code, list_names(names), cause, action, page, query, retry=retry, where=names[0])
+        return cls(code, list_names(names), cause, action, page=page, query=query, retry=retry, where=names[0])
 
     @property
     def text(self) -> str:

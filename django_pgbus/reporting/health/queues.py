@@ -2,6 +2,10 @@
 The problems of queues: jobs that no worker serves, that wait too long, or that wait in a paused queue.
 
 A problem's `page` names an admin page by its model, such as "queuestate" for Queues.
+
+A queue's `ready`, `delayed` and `running` count its jobs, and `oldest_ready` is the seconds for which the oldest ready
+job has waited. A queue is *overdue* if a delayed job became due over a minute ago, and no worker has moved it into the
+queue.
 """
 
 from __future__ import annotations
@@ -47,6 +51,7 @@ def service_problems(
 
     for queue in waiting_queues:
         queue_workers = serving(queue.name, workers)
+        # A queue that has no worker, but only overdue jobs, is reported as overdue instead.
         if queue.ready and not queue_workers:
             yield _unserved_queue_problem(queue, _last_worker_of(queue, workers) if name_workers else None)
         else:
@@ -107,7 +112,7 @@ def _delay_problems(queue: QueueStats, queue_workers: Sequence[WorkerStats]) -> 
     if not queue.ready or queue.oldest_ready is None:
         return
 
-    # The workers may be busy with the jobs of their other queues.
+    # Workers that run none of this queue's jobs may be busy with those of their other queues, and are then not idle.
     is_idle = not queue.running and not any(worker.running for worker in queue_workers)
     if is_idle and queue.oldest_ready >= MAX_WAIT_SECONDS_IF_WORKERS_IDLE:
         cause = gettext("%(backlog)s, but its workers are idle.") % {"backlog": _describe_backlog(queue)}

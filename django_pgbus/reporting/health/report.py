@@ -97,9 +97,11 @@ def health_report(dead_within: timedelta | None = None) -> HealthReport:
     """
     Return the health report in English. The number of queries is bounded, and a failed one does not prevent the others.
 
-    With `dead_within`, older dead letters of jobs and streams are no problem. A key that one of them halts still is.
+    With `dead_within`, older dead letters of jobs and streams are not reported. A key that is halted by such an old dead
+    letter is still reported.
     """
     parts = dict(PARTS)
+    # Make the two parts that count dead letters read only the newer ones: "dead" for jobs, and "alarms" for streams.
     if dead_within is not None:
         parts["dead"] = replace(parts["dead"], ask=lambda: dead_letters.dead_tasks(dead_within))
         parts["alarms"] = replace(parts["alarms"], ask=lambda: stream_stats.alarms(dead_within))
@@ -125,6 +127,7 @@ def health_report(dead_within: timedelta | None = None) -> HealthReport:
 
 
 def _read(parts: Mapping[str, Part]) -> tuple[Readings, list[FailedPart]]:
+    """Run each part's query. Return the results, and the parts whose query has failed."""
     results: dict[str, Any] = {}
     failed_parts = []
     with shared_reads():
@@ -171,7 +174,8 @@ def find_problems(readings: Readings, *, name_workers: bool = True) -> list[Prob
     """
     Return the problems that the readings show, worst first, without a query.
 
-    Turn `name_workers` off for a user who may not view workers. Only the problems of the Workers page then name one.
+    Turn `name_workers` off for a user who may not view workers. The problems of queues then do not name a worker. The
+    problems of the Workers page still do, and the overview hides them from that user.
     """
     problems = _problems_by_subject(readings, name_workers=name_workers)
     # Stalling problems come first, then serious ones. The sort is stable, so each kind keeps the order of the subjects.

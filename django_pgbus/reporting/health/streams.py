@@ -2,6 +2,10 @@
 The problems of the consumer groups of streams, including relays. A group is named "stream/group".
 
 The admin shows them under Streams, which is the page of the model "streamlog".
+
+A problem's `query` is appended to the URL of that page, and so is `retry` for its retry button. `Alarms` lists the groups
+that are in trouble, by the kind of trouble. A group *backs off* when it waits before it calls its handler again, as after
+`TryLater`.
 """
 
 from __future__ import annotations
@@ -37,7 +41,7 @@ def relay_problems(unserved_relays: Sequence[str]) -> Iterator[Problem]:
 
 
 def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator[Problem]:
-    """Yield the problems of consumer groups."""
+    """Yield the problems of consumer groups. `relay_problems()` has already reported the `unserved_relays`."""
     yield from _inactive_group_problems(alarms)
     for failure in alarms.key_failures:
         yield _key_failure_problem(failure)
@@ -115,7 +119,8 @@ def _stall_problem(stall: Stall) -> Problem:
     else:
         query += "#groups"
 
-    cause = describe_stall(stall, age)  # This includes the advice, so the problem has no action.
+    # `age` is the function that formats durations. The description includes the advice, so the problem has no action.
+    cause = describe_stall(stall, age)
     return Problem.about([stall.name], code="stalled_group", cause=cause, action="", page="streamlog", query=query)
 
 

@@ -1,4 +1,8 @@
-"""The problems of worker processes: missing heartbeats or notifications, shortages, and the lack of a dispatcher."""
+"""
+The problems of worker processes: missing heartbeats or notifications, shortages, and the lack of a dispatcher.
+
+A worker is *gone* once it has long been unresponsive and holds no work. The `page` "worker" is the admin's Workers page.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ def problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
 
 
 def _heartbeat_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
-    # A worker is "gone" once it has long been unresponsive and holds no work. It then gets only a note.
+    # A worker that is gone needs no attention, and gets only a note.
     unresponsive = [worker for worker in workers if worker.health is Health.SILENT and not worker.is_gone]
     if not unresponsive:
         return
@@ -90,7 +94,11 @@ def _notification_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
 
 
 def _shortage_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
-    """Yield a problem for each shortage that running workers have reported. The last two kinds do not throttle them."""
+    """
+    Yield a problem for each shortage that running workers have reported.
+
+    Most shortages make a worker claim fewer jobs. NEW_RULES and DELAYED_WRITES do not, and so need other advice.
+    """
     for shortage, explanation in THROTTLING_EXPLANATIONS.items():
         if names := _names_of_workers_with(shortage, workers):
             action = gettext("Until you fix that, these workers claim fewer jobs.")
@@ -121,8 +129,10 @@ def _lacks_dispatcher(workers: Sequence[WorkerStats]) -> bool:
     if not leases or any(worker.dispatcher for worker in workers):
         return False
 
-    vacant_for = workers[0].vacant_for  # Every worker's row has the same value.
+    # The seconds since the last dispatcher's term ended. Every worker's row has the same value.
+    vacant_for = workers[0].vacant_for
     if vacant_for is None:  # No election is recorded.
         return True
-    # A negative number is the rest of the term of a worker that is no longer listed. That delays the election too.
+    # The number is negative if the term of a worker that is no longer listed has not ended yet. Nobody is elected until
+    # it does, so a long remaining term counts like a long vacancy.
     return abs(vacant_for) > max(leases)
