@@ -50,7 +50,14 @@ class RefusedError(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Confirmation:
-    """What the operator is asked, on a page or in a terminal. The first five fields are shown in this order."""
+    """
+    What the operator is asked, on a page or in a terminal. The first five fields are shown in this order.
+
+    destroys: whether work is lost or interrupted.
+    number_to_type: a number of jobs that the operator must type to confirm in the admin.
+    cancel_instead: the ids of jobs that the operator is offered to cancel, as an alternative to this action.
+    parked: a summary of the parked jobs that would be discarded.
+    """
 
     title: Text
     warning: Text = ""
@@ -83,10 +90,14 @@ class Result:
 class Operator:
     """The person who carries out an action. Calling it writes a log entry, which only the admin keeps."""
 
-    by: str
+    by: str  # the person's name
 
     def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
-        """Do nothing, because a command keeps no log. The admin's subclass writes a `LogEntry`."""
+        """
+        Do nothing, because a command keeps no log.
+
+        The admin's subclass writes a `LogEntry` with `text` for the object `about`. `deleted` logs it as a deletion.
+        """
 
     def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
         """
@@ -138,7 +149,11 @@ class Action(ABC):
         return None
 
     def confirmed(self, data: Data) -> bool:
-        """Return whether the submitted hidden values are valid. If they are not, the admin asks again."""
+        """
+        Return whether the confirmation's hidden values came back valid. If they did not, the admin asks again.
+
+        Only an action that depends on such values overrides this.
+        """
         return True
 
     def get(self, query: Data) -> Any:
@@ -174,7 +189,11 @@ class JSONField(Field):
 
 
 def parse_json(value: Any, kind: type | None) -> Any:
-    """Return the value of a JSON text, or an empty `kind` for no text. `call_command()` may pass a parsed value."""
+    """
+    Return the value of a JSON text, or raise ValidationError. `call_command()` may pass a value that is already parsed.
+
+    `kind` is the required type: list, dict, or None for any. An empty text gives [], {} or None accordingly.
+    """
     if value is None or (isinstance(value, str) and not value.strip()):
         return None if kind is None else kind()
 

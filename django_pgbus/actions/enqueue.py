@@ -38,7 +38,11 @@ logger = logging.getLogger("django_pgbus")
 
 @contextmanager
 def masking_errors(attempt: str) -> Iterator[None]:
-    """Turn any error into a refusal without its text, which may quote a key or an argument that is sensitive."""
+    """
+    Turn any error in the block into a RefusedError without its text, which may quote a sensitive key or argument.
+
+    `attempt` completes the log message "Failed to ...", as in "run job 7 again".
+    """
     try:
         yield
     except RefusedError:
@@ -137,6 +141,7 @@ class Enqueue(Action):
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s, due %(time)s).")
         else:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s).")
+        # With `idempotent`, the command succeeds even if the job existed already. `--json` prints the `document`.
         return Result(text % params, changed=changed, document={**document, "created": created}, idempotent=True)
 
 

@@ -2,7 +2,10 @@
 Pause, resume and purge a queue.
 
 Each action finds its queue, describes the change in `ask()`, and makes it once the operator has confirmed. A result's
-`document` is what the command prints with `--json`.
+`document` is what the command prints with `--json`, and `idempotent` makes it succeed even if nothing was changed.
+
+Calling `log` writes an entry in the admin log, and `log.by` is the operator's name. Jobs are counted only up to a limit:
+if a `Count` has `more`, its `number` is a lower bound.
 """
 
 from __future__ import annotations
@@ -42,13 +45,13 @@ class QueueAction(Action):
     """An action on the queue `name`. With `force`, the queue need not have been used yet."""
 
     permissions = ("pgbus.view_queuestate", "pgbus.pause_queue")
-    corrects_case = True
+    corrects_case = True  # whether "Mail" may stand for the queue "mail"
 
     def find(self, query: Data) -> Any:
         """Return the queue's name. A misspelt name must fail, or the operator would believe that the real queue changed."""
         known_names = stats.names()
         name = query["name"]
-        if name not in known_names:
+        if name not in known_names:  # Drop spaces around the name, unless a queue really has them.
             name = name.strip()
         try:
             name = queue.check_name(name)
@@ -226,7 +229,8 @@ class Purge(QueueAction):
         ids, has_more = first_matches(JobFilter(queue=contents.queue, states=("ready", "delayed")))
         loss_warnings = losses(ids, partial=has_more)
         if loss_warnings and contents.parked:
-            # Parked jobs remain, except the children of a purged workflow. Such a workflow always causes a warning.
+            # The page says how many parked jobs remain. The parked children of a purged workflow are cancelled with it, so
+            # subtract them. Without a loss warning, no workflow is purged and this query is not needed.
             parked_children = parked_descendants(ids, contents.queue)
             remaining = max(0, contents.parked.number - parked_children.number)
             contents = replace(contents, parked=Count(remaining, contents.parked.more))
@@ -250,7 +254,12 @@ class Purge(QueueAction):
     def batches(
         self, contents: QueueContents, seen_at: datetime, log: Operator, after: int = 0
     ) -> Iterator[PurgedBatch]:
-        """Cancel and log the jobs after the id `after`, and yield after each transaction."""
+        """
+        Cancel and log the queue's jobs, and yield after each transaction.
+
+        `seen_at` is when the operator was asked, and later jobs are spared. To continue a purge, pass as `after` the id at
+        which it stopped.
+        """
 
         def record(ids: Sequence[int]) -> None:
             text = ngettext(
@@ -316,7 +325,12 @@ class Purge(QueueAction):
         }
 
     def parked_note(self, contents: QueueContents, *, counted: bool = True) -> str:
-        """Return how many parked jobs a purge leaves, or "" if there are none. `counted=False` hides the number."""
+        """
+        Return a note on how many parked jobs a purge leaves, or "" if there are none.
+
+        The admin passes `counted=False` for a user who may not view parked jobs. The result is then a general note,
+        which does not tell whether there are any.
+        """
         command = f"pgbus cancel --queue {shlex.quote(contents.queue)}"
         advice = gettext("To cancel all unfinished jobs of the queue, run “%(command)s”.") % {"command": command}
         is_number_unknown = contents.parked.more and not contents.parked.number  # Counting stopped before it found any.

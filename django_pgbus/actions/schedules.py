@@ -1,4 +1,9 @@
-"""Run, pause, resume and delete a schedule."""
+"""
+Run, pause, resume and delete a schedule.
+
+The functions `_pause()` to `_delete()` each make one change, and return the fields that `--json` prints about it. `by` is
+the operator's name.
+"""
 
 from __future__ import annotations
 
@@ -71,6 +76,7 @@ class ScheduleAction(Action):
                 document = {"schedule": schedule.name, **self.perform(schedule, log.by)}
             except ScheduleDoesNotExist:
                 raise RefusedError(gettext("The schedule no longer exists.")) from None
+            # Only Delete `destroys`. The admin logs it as a deletion instead of a change.
             log(schedule, self.log_text % document, deleted=self.destroys)
         return Result(self.done_message % {**document, "name": formatting.printable(schedule.name)}, document=document)
 

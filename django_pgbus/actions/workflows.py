@@ -3,6 +3,8 @@ Send a message to a workflow that waits in `receive()`.
 
 The command line gives the message's key. A job's page in the admin gives the job and the number of its waiting step
 instead, because the key may be secret and must not appear in a page or a URL.
+
+Each tenant has its own message keys, so a message reaches only a workflow that waits in the same tenant.
 """
 
 from __future__ import annotations
@@ -43,7 +45,9 @@ class Recipient(NamedTuple):
 class MessageForm(forms.Form):
     """The value of a message."""
 
-    value = JSONField(None, label=_("Value"), help_text=_('JSON, such as {"ok": true} or "text". Empty means null.'))
+    value = JSONField(
+        kind=None, label=_("Value"), help_text=_('JSON, such as {"ok": true} or "text". Empty means null.')
+    )
 
 
 class Send(Action):
@@ -68,6 +72,7 @@ class Send(Action):
         """Return the confirmation. Its message id makes a form that is submitted twice send one message."""
         first_in_line = waking.first_waiting(recipient.key, recipient.tenant)
         aside = ""
+        # A message goes to the oldest workflow that waits for its key, which may not be the job that the operator chose.
         if recipient.job and first_in_line not in {None, recipient.job.pk}:
             text = gettext("Job %(id)s waits for the same key and is older, so it will get this message.")
             aside = text % {"id": first_in_line}
@@ -104,7 +109,12 @@ class Send(Action):
 
 
 def _recipient_of_key(key: str) -> Recipient:
-    """Return the recipient for a typed key. Spaces around it are dropped if only the key without them is waited for."""
+    """
+    Return the recipient for a key that the operator has typed.
+
+    The key is used as typed, with one exception. If no workflow waits for " order-7 " but one waits for "order-7", the
+    spaces are dropped.
+    """
     try:
         require_key(key)
     except ValueError as error:
@@ -139,6 +149,9 @@ def _recipient_of_step(job_id: int | None, step_number: int | None) -> Recipient
 
 
 def _unmasked_key(job_id: int, step_number: int) -> str | None:
+    """Return the message key of a job's step, or None if there is no such step or it has no key."""
+    # Read a page of one step. `max_bytes=0` leaves out the values of other steps: the result also has the steps in which
+    # the job is suspended, and `listed` is false for those that are not on the page.
     for step in stats.page(job_id, start=step_number, limit=1, max_bytes=0):
         if step.listed and step.position == step_number:
             return step.key

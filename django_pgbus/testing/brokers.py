@@ -114,7 +114,7 @@ def run_relays(*, raise_failures: bool = True) -> list[Incoming]:
 
     `raise_failures` is as for consume_stream(). Raises ImproperlyConfigured if a relay would use a real broker.
     """
-    return _run_relays_of(None, raise_failures=raise_failures)
+    return _run_relays_of(broker=None, raise_failures=raise_failures)
 
 
 def deliver_relayed(inbox: str = "default", *, database: str | None = None, raise_failures: bool = True) -> int:
@@ -146,7 +146,7 @@ def receive_message(
     `id` defaults to a new one. `raise_failures` is as for deliver_relayed().
     """
     config = _inbox(inbox)
-    broker_id = uuid.uuid4().hex
+    broker_id = uuid.uuid4().hex  # A broker gives each message an id of its own, besides the one from the sender.
     message_id = broker_id if id is None else id
     encoded_body = body if isinstance(body, bytes) else json.dumps(body).encode()
     message = Incoming(message_id, config.subscription.subject, encoded_body, broker_id=broker_id)
@@ -185,22 +185,25 @@ def _unsent_entries(stream: str) -> Iterator[Entry]:
 
 def _job_in(entry: Entry, broker: str) -> WaitingRemoteJob:
     """Return an entry's job as its receiver would read it."""
+    # Build the message that the relay would send, and parse it. Only its body and subject are needed, and a job's subject
+    # comes from its entry, so the other arguments can be empty.
     relay = JobRelay(stream=entry.stream, group=GROUP, broker=broker)
-    message = relay.message(entry, id="", subject="", headers={})  # A job's subject comes from its entry.
+    message = relay.message(entry, id="", subject="", headers={})
     job = cast(envelope.JobMessage, envelope.parse(message.body))
     *_, database, _, shard = message.subject.split(".")  # "PREFIX.DATABASE.jobs.SHARD"
     return WaitingRemoteJob(job.task, job.args, job.kwargs, database, int(shard))
 
 
 def _run_relays_of(broker: str | None, *, raise_failures: bool) -> list[Incoming]:
-    """Run the relays of one broker, or of all, and return the new messages."""
+    """Run the relays of one broker, or of all if `broker` is None, and return the messages that they have sent."""
     autodiscover()
     # Look up all transports first, so that nothing is sent if one of them leads to a real broker.
     relays_with_transports = []
     for relay in relays.declared():
         if broker not in (None, relay.broker):
             continue
-        # A relay that declare_remotes() declared in an earlier test outlives that test's settings.
+        # An earlier test may have overridden `REMOTES` and called declare_remotes(). Its relay is still declared, but the
+        # current settings no longer use it.
         if isinstance(relay, JobRelay) and relay.broker not in _remote_brokers():
             continue
         relays_with_transports.append((relay, _memory_transport(relay.broker)))
@@ -234,7 +237,11 @@ def _inbox(alias: str) -> InboxConfig:
 
 
 def _store_in_inbox(inbox: InboxConfig, messages: Sequence[Incoming], *, raise_failures: bool) -> None:
-    """Pass messages to an inbox. It raises nothing for a message that it refuses, but sends a signal."""
+    """
+    Pass messages to an inbox. With `raise_failures`, raise MessageRefused for the first one that it refuses.
+
+    The inbox itself reports a refusal only through a signal, so this listens to that.
+    """
     refusal_reasons = []
 
     def record(reason: str, **kwargs: Any) -> None:

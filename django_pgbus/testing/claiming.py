@@ -3,6 +3,9 @@ Claim the job that a test runs next.
 
 A test has no worker and cannot wait. So these functions also do the work of commit hooks and of the worker's loops, and
 can skip a delay by making its job due now.
+
+A `queue_group` selects the queues to serve. `skipped_breaker_waits` counts, for each circuit breaker's key, how many of its
+waits have been skipped, so that a breaker that never closes cannot keep the test running.
 """
 
 from __future__ import annotations
@@ -35,7 +38,11 @@ MAX_BREAKER_WAITS: Final = 20
 def claim_next(
     queue_group: QueueGroupSpec, worker: uuid.UUID, skipped_breaker_waits: Counter[str], *, include_delayed: bool
 ) -> Delivery | None:
-    """Claim a ready job, or else a delayed one that is due. With `include_delayed`, skip a wait if there is neither."""
+    """
+    Claim a ready job, or else a delayed one that is due. Return None if there is no job to run.
+
+    With `include_delayed`, if no job is ready, the earliest delay is skipped, or else the wait for a rate limit.
+    """
     delivery = _claim_ready(queue_group, worker)
     if delivery is not None:
         return delivery
@@ -60,21 +67,24 @@ def _claim_ready(queue_group: QueueGroupSpec, worker: uuid.UUID) -> Delivery | N
 
     deliveries = _claim_rate_limited(queue_group, levels, worker)
     if levels and not deliveries:
-        deliveries = claim.claim(Claimer(), levels, 1, worker, lease)  # A new Claimer scans from each level's start.
+        # A Claimer remembers where it last found jobs. A new one scans from each level's start, so it misses none.
+        deliveries = claim.claim(Claimer(), levels, limit=1, worker=worker, lease=lease)
     return deliveries[0] if deliveries else None
 
 
 def _do_work_of_commit_hooks() -> None:
     """Cancel orphaned children, finish batches, and queue the jobs that can continue. A TestCase never commits."""
-    batch_ids = counts.unfinished(0, MAX_BATCHES_CHECKED_PER_CLAIM)
+    batch_ids = counts.unfinished(after=0, limit=MAX_BATCHES_CHECKED_PER_CLAIM)
     if batch_ids:
+        # A workflow's children are the members of its batches. Cancel those whose workflow has been cancelled.
         hooks.cancel_children(children.discarded_parents(batch_ids))
         finish.finish_batches(batch_ids)
 
-    waking.wake_missed()
+    waking.wake_missed()  # Wake the workflows whose message has arrived.
     compensations.Unsettled().sweep()  # A cancelled workflow may still have on_cancel() jobs to enqueue.
 
-    # Promote the parked jobs whose concurrency slot or uniqueness key is free.
+    # Promote the parked jobs whose concurrency slot or uniqueness key is free. `eager` also does what is normally left to
+    # the workers, such as moving expired jobs to their queues.
     awaited_keys = {(row.waits_for, row.key) for row in sql.AWAITED_KEYS.rows()}
     if awaited_keys:
         promote(awaited_keys, eager=True)
@@ -92,12 +102,17 @@ def _levels_in_claim_order(queue_group: QueueGroupSpec) -> list[Level]:
 
 
 def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker: uuid.UUID) -> list[Delivery]:
-    """Claim a job that is parked for a rate limit, if its token is due very soon and no job in `levels` precedes it."""
+    """
+    Claim a job that is parked for a rate limit, if its token is due very soon and no ready job in `levels` precedes it.
+
+    Return a list with that job, or an empty one.
+    """
     keys = [row.key for row in sql.AWAITED_KEYS.rows() if row.waits_for == "rate"]
     if not keys:
         return []
 
-    # A head is a key's first parked job in one queue. The backlog offers only heads that are due, so mark them as due now.
+    # A head is a key's first parked job in one queue. A Backlog puts heads into claim order, but offers only those that are
+    # due. A test must not wait, so the heads that will be due `soon` are marked as due now.
     soon = time.monotonic() + RATE_AHEAD_SECONDS
     backlog = Backlog(queue_group.rank)
     heads_by_key = pacing.heads(keys)
@@ -105,12 +120,15 @@ def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker
     for key in keys:
         due_heads_by_key[key] = [head._replace(due=AT_ONCE) for head in heads_by_key[key] if head.due <= soon]
     backlog.update(due_heads_by_key)
+    # A floor of 0 searches each level from its start.
     first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
 
     # Each head comes with the id of its level's first ready job, which the claim must not overtake.
     for head, first_ready_id in backlog.choose(len(keys), first_ready_ids, paused_queues=()).items():
         lease = get_settings().VISIBILITY_TIMEOUT
-        deliveries = pacing.claim_waiting({head: first_ready_id}, 1, worker, lease, extra_seconds=RATE_AHEAD_SECONDS)
+        deliveries = pacing.claim_waiting(
+            {head: first_ready_id}, max_jobs=1, worker=worker, lease=lease, extra_seconds=RATE_AHEAD_SECONDS
+        )
         if deliveries:
             return deliveries
     return []
@@ -143,8 +161,8 @@ def skip_next_delay(
     """
     Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
 
-    None allows all jobs, or all workflow steps. The caller passes the same counter each time, so that a circuit breaker
-    that never closes cannot keep the test running.
+    only_job_ids: the jobs to choose from, or None for all.
+    steps_to_time_out: the names of the receive() and gather() steps whose timeouts may be skipped, or None for all.
     """
     exhausted_breakers = [key for key, count in skipped_breaker_waits.items() if count >= MAX_BREAKER_WAITS]
     job = sql.NEXT_DUE.row(
@@ -157,5 +175,6 @@ def skip_next_delay(
 
     make_due = sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE
     make_due.count(id=job.id)
+    # A workflow would only suspend again unless its waiting `step` is due too. For any other job, this changes nothing.
     sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=steps_to_time_out)
     return True

@@ -80,6 +80,7 @@ def deliver_published(
 
 
 def _event_or_entry(delivery: Delivery) -> Event | Entry:
+    """Return what a job's handler has received. A job in an event queue delivers an event or a routed stream entry."""
     return event_of(delivery) if kind_of(delivery.topic) == "handler" else entry_in(delivery)
 
 
@@ -115,7 +116,8 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
     """
     events = published(pattern)
     if payload is ANYTHING or payload is ANY:
-        # An event without subscribers is only counted, so it can match only if the payload does not matter.
+        # An event without subscribers is "unrouted". It is counted but not stored, so it can match only if the payload does
+        # not matter.
         unrouted_count = sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
     else:
         unrouted_count = 0

@@ -19,6 +19,7 @@ def check_count(what: str, actual: int, expected: int | None, details: Callable[
     is_satisfied = actual > 0 if expected is None else actual == expected
     if is_satisfied:
         return
+    # For None and 0, the actual count says enough, as in "is enqueued not at all" or "is enqueued twice".
     expectation = f", not {times_of(expected)}" if expected else ""
     raise AssertionError(f"{what} {times_of(actual)}{expectation}.{details()}")
 
@@ -29,7 +30,11 @@ def times_of(count: int) -> str:
 
 
 def listed(heading: str, lines: Sequence[str], if_empty: str, notes: Sequence[str] = ()) -> str:
-    """Return the end of a failure message. It begins with a newline or a space, because it follows a sentence."""
+    """
+    Return the end of a failure message: `heading`, the first `lines` and all `notes`, or `if_empty` if there are none.
+
+    It begins with a newline or a space, because it follows a sentence.
+    """
     items = list(lines[:MAX_LISTED])
     if len(lines) > MAX_LISTED:
         items.append(f"and {len(lines) - MAX_LISTED} more")

@@ -5,6 +5,13 @@ A worker claims each range of entries in a new transaction. At a gap in the posi
 may still commit that entry. Its `Fence` records which gaps it may pass. In a TestCase, the entries exist only inside the
 test's transaction. So there, and only there, claims run inside that transaction and skip gaps without waiting. In a
 TransactionTestCase, claims work as they do in a worker.
+
+`held` is a claimed range or retry entry. The worker's code calls the handler and returns an `outcome`: `entries` is how
+many succeeded, and `failures` lists those that failed, snoozed or were postponed. Only a real failure has `attempts`.
+`backoff` is None unless the handler raised TryLater, which makes the whole group wait.
+
+*The limit* is the argument `limit` of consume_stream(). Once the handler has been passed more entries than that, the test
+fails instead of looping forever.
 """
 
 from __future__ import annotations
@@ -69,6 +76,7 @@ class InlineGroup:
     def run(self) -> int:
         """Handle all available entries, and return how many were passed to the handler."""
         passed_before = self.passed_count
+        # A group with `route_to` does not call its handler here. It enqueues a job for each entry instead.
         take_step = self._handle_next if self.consumer.route_to is None else self._route_next
         idle_claims = 0
         while idle_claims < MAX_IDLE_CLAIMS:
@@ -85,11 +93,13 @@ class InlineGroup:
         if state.paused or self.has_raised_try_later:
             return False
 
-        # After a key function has been corrected, its entries get their own keys, in steps. Claims must wait for the last.
+        # Entries for which the key function failed share one ordering key. Once the function works again, the review gives
+        # them their own keys, a few in each step. Claim nothing until it has finished, or a new entry could overtake them.
         self.key_failure_review.run(self.consumer, self.group, state.key_failed_at)
         if self.key_failure_review.is_unfinished(self.consumer):
             return True
 
+        # `backoff_in` is the seconds for which the group must still wait after TryLater, or None if it is not backing off.
         self.has_stored_backoff = state.backoff_in is not None
         if self.has_stored_backoff and state.backoff_in > 0:
             if not self.include_delayed:
@@ -118,7 +128,11 @@ class InlineGroup:
         return True
 
     def _handle_new_range(self, token: uuid.UUID, *, cursor_position: int, system_id: str) -> bool:
-        """Claim and handle the entries after the group's cursor. Return whether the cursor has moved, if only over a gap."""
+        """
+        Claim and handle the entries after the group's cursor. Return whether the cursor has moved, if only over a gap.
+
+        `token` identifies the lease. `system_id` identifies the database server, so that a claim can notice a restore.
+        """
         has_ordering_keys = self.consumer.key is not None
         keys_by_position: dict[int, str | None] = {}
         # The range and its ordering keys are taken in one transaction.
@@ -126,7 +140,7 @@ class InlineGroup:
             claim = leases.claim(
                 self.group,
                 self.fence,
-                cursor_position,
+                low=cursor_position,
                 system=system_id,
                 limit=self.consumer.limit,
                 worker=token,
@@ -135,6 +149,8 @@ class InlineGroup:
                 # Without this, a claim refuses to run inside a transaction, whether it is ours or the test's.
                 is_first=has_ordering_keys or _in_atomic_block(),
             )
+            # Record the keys of the claimed entries, so that later entries with those keys wait. `range` is None if no
+            # entry was claimed.
             if has_ordering_keys and claim.range is not None:
                 keys_by_position = keys.keys_of_range(self.consumer, claim.range)
                 keys.hold(self.group, claim.range.lease, (key for key in keys_by_position.values() if key is not None))
@@ -157,23 +173,30 @@ class InlineGroup:
             raise ConsumeRefused(f"{self.consumer.name}: {halt_reason}")
 
         self.fence.apply_probe(state)
-        if _in_atomic_block():  # Declare all issued positions final.
+        if _in_atomic_block():
+            # Only the test's own transaction appends, so no gap will be filled later. Declare all positions up to the last
+            # issued one (`head`) final (`settled`), and let claims skip the gaps among them (`passable`).
             self.fence.settled = self.fence.head
             self.fence.passable = self.fence.head
-        else:  # As a worker does, advance the fence only over positions that no open transaction can fill.
+        else:
+            # As a worker does, advance `settled` and then `passable` only over positions that no open transaction can fill.
+            # The pair is a note that an earlier claim left in the cursor: once the transactions before `pending_xid` have
+            # ended, the positions up to `pending_head` are final.
             self.fence.check_appenders(self.group.stream, (state.pending_head, state.pending_xid))
             self.fence.may_pass_gaps(self.group.stream)
         return state, system_id
 
     def _claim_retry(self) -> RetryEntry | None:
-        """Claim the next due retry entry. Snoozed entries that belong in one batch are claimed together."""
+        """Claim the next due retry entry, or return None. Snoozed entries that belong in one batch are claimed together."""
         if self.include_delayed:
             sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
         lease = get_settings().VISIBILITY_TIMEOUT
         claim = partial(retry_entries.claim, self.group, limit=1, token=uuid.uuid4(), lease=lease)
 
         claimed_retries = []
-        if self.snoozed_retry_position:  # Look behind it first, or it would keep the later ones from their turn.
+        # Claims take the lowest position first. An entry that keeps snoozing would be claimed every time, and later retry
+        # entries would never run. So after a snooze, look at the later positions first.
+        if self.snoozed_retry_position:
             claimed_retries = claim(after=self.snoozed_retry_position)
         if not claimed_retries:
             claimed_retries = claim()
@@ -183,31 +206,39 @@ class InlineGroup:
     # --- handling -----------------------------------------------------------------------------------------
 
     def _handle_range(self, held: Range, keys_by_position: dict[int, str | None]) -> None:
+        """Pass a claimed range to the handler, and store the result. `CONTROL` replaces a worker's shutdown and timeouts."""
         outcome = handling.handle(self._wrapped_consumer(), held, CONTROL, keys_by_position)
+        # The lease is gone if the result is already committed (`ended`), or if it was taken away (`lost`).
         still_has_lease = not outcome.ended and not outcome.lost
-        if still_has_lease and outcome.backoff is None:  # After TryLater, `_conclude()` ends the lease.
-            # Take the progress from the range: after a database error, `outcome` lists only what is stored.
+        # After TryLater, keep the lease: `_conclude()` needs it to start the backoff, and then ends it.
+        if still_has_lease and outcome.backoff is None:
+            # Store how far the handler got (`upto`), and hand back the rest. Read that from the range, because after a
+            # database error `outcome` lists only what is stored already.
             progress = handling.outcome_of(held)
             handling.end_lease(held, progress.upto, progress.failures)
-        self._conclude(held, outcome, len(held.rows))
+        self._conclude(held, outcome, claimed_count=len(held.rows))
 
     def _handle_retry(self, retry: RetryEntry) -> None:
         outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
-        if outcome.lost:
+        if outcome.lost:  # The lease was taken away, as by a rewind. Free any entries that this claim still holds.
             handling.release_lost(retry)
         self.retry_has_just_snoozed = any(failure.snoozed for failure in outcome.failures)
         self.snoozed_retry_position = retry.position if self.retry_has_just_snoozed else None
-        self._conclude(retry, outcome, len(retry.ids_by_position))
+        self._conclude(retry, outcome, claimed_count=len(retry.ids_by_position))
 
     def _conclude(self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> None:
         """Do what a worker does after a handler's call, and then raise what the test must see."""
         if outcome.entries and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
             backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
-        if outcome.backoff is not None:
+        if (
+            outcome.backoff is not None
+        ):  # Make the group wait, store the progress so far, and hand back the other entries.
             self.has_raised_try_later = True
             backing_off.begin(self.consumer, held, outcome.backoff)
             handling.end_lease(held, outcome.upto, outcome.failures)
-        if not held.is_single:  # `handle_retry()` sends the signals of a single retry entry.
+        # For a single retry entry, `retries.handle_retry()` has sent the signals already. A worker sends all others from its
+        # stream loop, which is why that class is the sender.
+        if not held.is_single:
             handling.send_failure_signals(StreamLoop, self.consumer, outcome.failures)
 
         self.succeeded_count += outcome.entries
@@ -233,7 +264,7 @@ class InlineGroup:
 
         groups.roll_forward([self.group.id])  # The exception keeps `run()` from doing this.
         failure = failures[0]
-        # No exception is recorded if the entry has failed outside the handler.
+        # Raise the handler's own exception. There is none if the entry has failed outside the handler.
         raise self.errors_by_position.get(failure.position) or AssertionError(
             f"{self.consumer.name} could not handle the entry at position {failure.position}: {failure.exception}. "
             "See its row in pgbus_stream_exceptions for the reason."
@@ -264,6 +295,7 @@ class InlineGroup:
     def _route_next(self) -> bool:
         """Enqueue the available entries as jobs, and return whether there may be more."""
         state, system_id = self._probe()
+        # Routing does not report how many entries it has seen, so count the calls of `route_to`.
         router = _CountingRouter(self.consumer.route_to)
         counting_consumer = replace(self.consumer, route_to=router.route)
         with transaction.atomic(using=database()):
@@ -273,6 +305,7 @@ class InlineGroup:
         self._count_towards_limit(router.entry_count)
         if step is None:  # The group is paused, or its state has changed since the probe.
             return False
+        # `claimed` is the group's cursor, after and before this step.
         return bool(step.has_more or step.claimed > state.claimed)
 
 
@@ -295,13 +328,17 @@ class _CountingRouter:
 
 
 def _passed_count(held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> int:
-    """Return how many of the claimed entries count as passed to the handler."""
-    if outcome.lost or outcome.unknown:  # The outcome does not tell how far the handler got.
+    """Return how many of the claimed entries were passed to the handler, and so count towards the limit."""
+    # If the lease was lost, or a database error left the result unknown, nobody can tell how far the handler got.
+    if outcome.lost or outcome.unknown:
         return claimed_count
     failed_or_snoozed = [failure for failure in outcome.failures if failure.attempts or failure.snoozed]
     count = outcome.entries + len(failed_or_snoozed)
+    # A retry entry can be postponed without a call, because another entry has its ordering key. It may then be claimed again
+    # and again, so count each claim, and the limit ends that loop. After TryLater there is no such loop, because the group
+    # is not run again.
     if isinstance(held, RetryEntry) and outcome.backoff is None:
-        return max(count, 1)  # Otherwise a retry that keeps waiting for its key would never reach the limit.
+        return max(count, 1)
     return count
 
 
@@ -317,7 +354,11 @@ class _InlineControl:
         return False
 
     def wait(self) -> bool:
-        """Sleep briefly while another consumer holds the ordering keys that these entries need."""
+        """
+        Sleep briefly while another consumer holds the ordering keys that these entries need.
+
+        Return True, which tells the caller to go on. A worker returns False when it is shutting down.
+        """
         time.sleep(ORDERING_KEY_POLL_SECONDS)
         return True
 

@@ -3,6 +3,8 @@ Compare the arguments and payloads that a test expects with the stored ones.
 
 Arguments are compared by parameter. For `def charge(order, amount)`, both `charge(7, 100)` and `charge(7, amount=100)`
 become {"order": 7, "amount": 100}. A positional argument without a known name, as in *args, is keyed by its index.
+
+The *filters* are the `args` and the `kwargs` that a test passes to an assertion. A filter that is omitted is None.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ class ExpectedCall:
         return cls(expected_args, expected_kwargs)
 
     def matches(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
-        """Return whether a job's arguments match. One filter may leave out arguments that the other could have given."""
+        """Return whether a job with these arguments matches. `task` is None if the job's task cannot be imported."""
         positional_names = _positional_names(task, args, kwargs)
         actual = _by_parameter(positional_names, args) | dict(kwargs)
         expected_args = _by_parameter(positional_names, self.args or ())
@@ -47,7 +49,8 @@ class ExpectedCall:
             if parameter not in actual or value != actual[parameter]:
                 return False
 
-        # An omitted filter matches anything. So the job may have further arguments, if that filter could have given them.
+        # The job may have arguments that the test did not mention, but only if an omitted filter could have given them. So
+        # `charge(7, 100)` matches `args=[7]`, because `amount` could be a keyword. It does not match `args=[7], kwargs={}`.
         for parameter in actual.keys() - expected_args.keys() - expected_kwargs.keys():
             can_be_keyword = isinstance(parameter, str)
             can_be_positional = parameter in positional_names or parameter not in kwargs
@@ -58,7 +61,8 @@ class ExpectedCall:
 
     def warn_if_partial(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         """Warn the assertion's caller if `args` omits a positional argument of a matching job, or `kwargs` a keyword."""
-        if task is None:  # Without the task's signature, a job with an omitted argument has not matched.
+        # Without the task's signature, `matches()` has required each filter to be complete, so there is nothing to warn of.
+        if task is None:
             return
         positional_names = _positional_names(task, args, kwargs)
         compared_parameters = {*_by_parameter(positional_names, self.args or ()), *(self.kwargs or ())}
@@ -83,9 +87,10 @@ class ExpectedCall:
 
 def _positional_names(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
     """Return the names that the positions of this call stand for, or none if the signature does not tell."""
+    # A decorator that adds arguments of its own shifts the positions, so they no longer fit the function's signature.
     if task is None or has_injected_arguments(task, args, kwargs):
         return []
-    names = parameters_of(task.func, task.takes_context)[0]
+    names = parameters_of(task.func, task.takes_context)[0]  # those that can be passed by position
     # For `def f(a, /, **kwargs)`, the call `f(1, a=2)` has two arguments named "a". Only an index tells them apart.
     if kwargs.keys() & names[: len(args)]:
         return []
@@ -103,7 +108,7 @@ def as_received(value: Any, round_trip: Callable[[Any], Any]) -> Any:
 
 
 def _without_wildcards(value: Any, container_ids: tuple[int, ...] = ()) -> Any:
-    """Return a copy with None for each `mock.ANY`, which cannot be encoded."""
+    """Return a copy with None for each `mock.ANY`, which cannot be encoded. `container_ids` identify what encloses it."""
     if id(value) in container_ids or len(container_ids) > MAX_DEPTH:
         return value  # It contains itself or is nested too deeply, which encoding reports.
     container_ids = (*container_ids, id(value))

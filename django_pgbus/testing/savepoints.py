@@ -33,7 +33,7 @@ def call_in_savepoints(call: Callable[[], T]) -> T:
 
         for connection in in_transaction:
             if _is_broken(connection):
-                connection.set_rollback(True)
+                connection.set_rollback(True)  # The savepoint is then rolled back when its block ends.
                 error = error or TransactionManagementError(
                     "The task caught a database error that aborted the test's transaction, so its writes were rolled "
                     "back. Wrap the statement that may fail in atomic(), or use a TransactionTestCase."
@@ -46,7 +46,9 @@ def call_in_savepoints(call: Callable[[], T]) -> T:
 def _savepoint(alias: str) -> Any:
     block: Any = transaction.atomic(using=alias)
     block._from_testcase = True  # Allow `atomic(durable=True)` inside, which works in a worker.
-    block.pgbus_savepoint = True  # `isolation/between_tests.py` must not take the block's end for the end of the test.
+    # `isolation/between_tests.py` takes the innermost block with `_from_testcase` for that of the running test. This
+    # attribute makes it ignore the savepoint, whose end is not the end of the test.
+    block.pgbus_savepoint = True
     return block
 
 

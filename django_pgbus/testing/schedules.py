@@ -34,20 +34,23 @@ def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
     """
     now = _in_utc(at)
 
-    # Store the schedules that the code declares, as a worker does at its start.
+    # Store the schedules that the code declares, as a worker does at its start. A worker also takes a lease to show that
+    # its version of the code is running. A test's lease ends at once, and the test sets no timeout for locks.
     registry.autodiscover()
     version = CodeVersion(registry.registry.definitions(), lease_seconds=0)
     version.sync(lock_timeout=None)
 
     _set_next_slots(now)
-    clock.rewind(now)  # An earlier call may have used a later time.
+    # An earlier call may have used a later time. Move the schedules that are now too far ahead back to their first slot
+    # that has not been fired.
+    clock.rewind(now)
 
     firer = Firer(version.fingerprint)
     results: list[AnyTaskResult] = []
     errors: list[BaseException] = []
     while True:
         fired = firer.fire(now)
-        if not fired.schedules:
+        if not fired.schedules:  # No schedule was due any more.
             break
         results += fired.results
         errors += fired.errors

@@ -75,17 +75,23 @@ async def arun_workflow(
 def _skip_next_wait(
     job_ids: list[int], steps_to_time_out: list[str] | None, skipped_breaker_waits: Counter[str]
 ) -> bool:
-    """End the earliest wait of these jobs and their children. Return False if time alone cannot end any."""
+    """
+    End the earliest wait of these jobs and their children. Return False if time alone cannot end any.
+
+    `steps_to_time_out` names the receive() and gather() steps that may time out, or is None for all.
+    `skipped_breaker_waits` counts the skipped waits of each circuit breaker, of which only a limited number are allowed.
+    """
     paused = paused_queues()
     waiting_jobs = [job for job in sql.WAITING_FAMILY.rows(ids=job_ids) if job.queue not in paused]
     if not waiting_jobs:
         return False
+    # A job that is parked for a rate limit waits for a token instead of a due time, so `skip_next_delay()` cannot help it.
     if any(job.waits_for_rate for job in waiting_jobs) and skip_rate_waits():
         return True
 
     queues = [job.queue for job in waiting_jobs]
     waiting_ids = [job.id for job in waiting_jobs]
-    return skip_next_delay(queues, skipped_breaker_waits, waiting_ids, steps_to_time_out)
+    return skip_next_delay(queues, skipped_breaker_waits, only_job_ids=waiting_ids, steps_to_time_out=steps_to_time_out)
 
 
 def _check_steps_exist(names: list[str]) -> None:

@@ -3,6 +3,9 @@ What all actions on a selection of jobs share.
 
 A `JobAction` checks each job against the `Terms` that the operator confirmed, because jobs change while the operator
 reads the question. It changes those that still qualify, and counts what happened to each in a `Tally`.
+
+An *outcome* is a pair: an `Effect` such as "cancelled", or the reason why nothing was changed, and the ids of the jobs
+that it concerns. Adding a reason to a tally puts its jobs into `tally.unchanged`, which is {job id: reason}.
 """
 
 from __future__ import annotations
@@ -41,7 +44,16 @@ LEFT_OUT: Final = ngettext_lazy(
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Effect:
-    """One thing that an action can do to a job. An effect with only a message is a remark about jobs that have another."""
+    """
+    One thing that an action can do to a job.
+
+    json_field: the count in the command's JSON to which these jobs are added, such as "requeued".
+    log_text: the text of each job's entry in the admin log.
+    level: the style in which the admin shows `message`.
+
+    A *remark* has an empty `json_field` and `log_text`. It only adds a message about jobs that another effect counts, such
+    as "2 retried jobs were already counted as failed by a batch."
+    """
 
     json_field: str
     log_text: Text
@@ -51,7 +63,7 @@ class Effect:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HarmlessReason:
-    """A reason for leaving a job out that is no failure, because no work is missing."""
+    """A reason for leaving a job out that does not count as a failure, such as "another rerun makes the same call"."""
 
     text: Text
 
@@ -102,7 +114,7 @@ class Terms:
     states: a job in another state is left unchanged.
     seen: when the confirmation was shown. Jobs that died and runs that began later are left unchanged.
     last_id: the highest id of a job just before `seen`, or 0. It shortens the search for the reruns since then.
-    bulk: False if the operator chose each job on purpose.
+    bulk: False if the operator chose each job on purpose, as with the button on a job's own page.
     places: the tables that the operator may view. The result says nothing about jobs in the others.
     """
 
@@ -127,8 +139,8 @@ class JobAction:
     notes: returns what else the confirmation must say about these jobs. `partial` means that there are more.
     destroys: whether work is lost or interrupted, which calls for more warnings and checks.
     oldest_first: needed where the jobs of an ordered key would otherwise change places.
-    leave_out: for an action that is meant to pass over some of a selection. Given a batch of ids and those that earlier
-        batches have kept, both in ascending order, it returns the jobs to pass over and why.
+    leave_out: passes over jobs because of other jobs in the selection, as "Run again" does to avoid duplicates. It takes
+        a batch of ids and the ids that earlier batches have accepted, both ascending, and yields reasons with their ids.
     """
 
     name: str
@@ -147,24 +159,26 @@ class JobAction:
     one_job_per_transaction: bool = False
 
     def applicable(self, ids: Iterable[int], terms: Terms, tally: Tally) -> list[int]:
-        """Return the ids that `select()` keeps, in ascending order. This reads any number of jobs, a batch at a time."""
+        """Return the ids of the jobs to which the action applies, in ascending order, and tally the others as unchanged."""
         ascending = sorted(ids)
-        kept: list[int] = []
+        accepted_ids: list[int] = []
         for start in range(0, len(ascending), JOBS_PER_READ):
             batch = ascending[start : start + JOBS_PER_READ]
-            kept += sorted(job.id for job in self.select(batch, terms, tally, kept))
-        return kept
+            accepted_ids += sorted(job.id for job in self.select(batch, terms, tally, kept=accepted_ids))
+        return accepted_ids
 
     def select(self, ids: Collection[int], terms: Terms, tally: Tally, kept: Sequence[int] = ()) -> list[ListedJob]:
         """
         Return those of the jobs to which the action applies now, and record the others as unchanged.
 
-        `kept` has the ids that earlier batches of the same selection have kept, for `leave_out`.
+        A long selection is checked in batches. `kept` has the ids of the jobs that this returned for the earlier batches.
         """
         job_by_id = {job.id: job for job in stats.jobs(list(ids), terms.places)}
         for id in sorted(ids):
             if reason := self._reason_to_skip(job_by_id.get(id), terms):
                 tally.unchanged[id] = str(reason)
+        # Only "Run again" has this function. It finds the jobs whose work would be enqueued twice, such as the child of a
+        # workflow that is selected too. Tallying them as unchanged removes them from the result.
         if self.leave_out:
             candidate_ids = sorted(id for id in job_by_id if id not in tally.unchanged)
             tally.add(self.leave_out(candidate_ids, kept, terms))
@@ -178,24 +192,34 @@ class JobAction:
             return gettext("its state is %(state)s") % {"state": job.state}
         if job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
             return gettext("it failed again after the confirmation was shown")
-        if self.destroys and terms.bulk and _has_later_call(job, terms.seen):  # The new call would be lost unseen.
+        # A debounced job takes over the arguments of each later call. Cancelling it as one of many (`bulk`) would drop a
+        # call that the operator has never seen. A job that the operator chose on purpose is cancelled anyway.
+        if self.destroys and terms.bulk and _has_later_call(job, terms.seen):
             return gettext("it was enqueued again after the confirmation was shown")
         return self.objection(job)
 
     def parked_notes(self, ids: Sequence[int], terms: Terms, larger_selection: JobFilter | None = None) -> list[str]:
-        """Return a sentence on how many parked jobs would be lost. Pass the filter if it matches more than `ids`."""
+        """
+        Return a sentence on how many parked jobs would be lost, or [] if the action loses none.
+
+        If `ids` are only the first matches of a filter, pass that filter as `larger_selection`.
+        """
         if not (self.destroys and "parked" in terms.states):
             return []
         parked = _count_parked(ids, larger_selection)
         if not parked:
             return []
-        if not parked.number:  # Counting stopped before it found any.
+        if not parked.number:  # The count is "0 or more": counting stopped before it found any.
             return [gettext("The jobs that were not counted may include parked jobs.")]
         text = ngettext("This includes %(number)s parked job.", "This includes %(number)s parked jobs.", parked.number)
         return [text % {"number": formatting.count(parked)}]
 
     def carry_out(self, ids: Collection[int], terms: Terms, tally: Tally, record: Record | None = None) -> None:
-        """Change a batch of jobs. `record` is called inside each transaction, so that a log always matches the changes."""
+        """
+        Change a batch of jobs, and add the outcomes to `tally`.
+
+        `record` writes the admin's log entries. It is called inside each transaction, so the log always matches the changes.
+        """
         for jobs in self._transactions(self.select(ids, terms, tally)):
             outcomes = retrying(partial(self._change_and_record, jobs, terms, record))
             tally.add(outcomes)
@@ -203,6 +227,7 @@ class JobAction:
     def _change_and_record(self, jobs: list[ListedJob], terms: Terms, record: Record | None) -> list[Outcome]:
         with transaction.atomic(using=database()):
             ids = sorted(job.id for job in jobs)
+            # The jobs are all dead letters or none is, and `apply` only needs to know which. So the first state will do.
             outcomes = list(self.apply(ids, jobs[0].state, terms))
             if record:
                 _record_effects(jobs, outcomes, record)
@@ -212,7 +237,8 @@ class JobAction:
         """Return the jobs in groups that can each be changed in one transaction."""
         if self.one_job_per_transaction:
             return [[job] for job in sorted(jobs, key=lambda job: job.id)]
-        # One transaction for dead letters and other jobs would break the lock order.
+        # Dead letters get their own transaction. Changing both kinds in one would lock the tables out of their fixed
+        # order, which can deadlock.
         dead_letters = [job for job in jobs if job.state == "dead"]
         other_jobs = [job for job in jobs if job.state != "dead"]
         return [group for group in (dead_letters, other_jobs) if group]
@@ -223,7 +249,9 @@ def _record_effects(jobs: Sequence[ListedJob], outcomes: Iterable[Outcome], reco
     for effect, changed_ids in outcomes:
         if not (changed_ids and isinstance(effect, Effect) and effect.log_text):
             continue
-        if len(jobs) == 1:  # Cancelling a job that has restarted changes its successor, which has another id.
+        if len(jobs) == 1:
+            # Do not compare ids here. Cancelling a job that has called `restart()` cancels the job that continues it, so
+            # `changed_ids` has that job's id. The entry still belongs to the job that the operator chose.
             record(jobs, str(effect.log_text))
         else:
             record([job for job in jobs if job.id in changed_ids], str(effect.log_text))
@@ -233,7 +261,8 @@ def _has_later_call(job: ListedJob, seen: datetime) -> bool:
     """Return whether a debounced call was merged into a job after `seen`, even if the job has become due since."""
     if aware(job.enqueued_at) <= aware(seen):
         return False
-    # The successor of a workflow that has restarted is newer too, but it stands for the job that was confirmed.
+    # A merged call renews `enqueued_at`, but that alone is no proof. The job that continues a workflow after `restart()`
+    # is newer too, and it stands for the job that the operator confirmed. So also check that the job is debounced.
     return job.reason == "debounced" or getattr(task_at(job.task), "debounce", None) is not None
 
 

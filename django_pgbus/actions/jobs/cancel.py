@@ -63,6 +63,7 @@ ALREADY_FORCED: Final = _("its worker has already been asked to interrupt it")
 
 
 def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) -> Iterator[Outcome]:
+    """Cancel the jobs. `state` is "dead" if all are dead letters. With `force`, running jobs are also interrupted."""
     if state == "dead":
         cancelled_ids = frozenset(operations.discard_dead(ids))
         yield CANCELLED, cancelled_ids
@@ -71,7 +72,8 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
 
     already_forced = interrupted_ids(ids) if force else set()
     ids_to_cancel = [id for id in ids if id not in already_forced]
-    # With `recover`, a job whose lease has expired is archived at once. Other running jobs are only marked.
+    # With `recover`, a job whose lease has expired is archived at once. The result lists the archived jobs as
+    # `settled`, the running jobs that were only asked to stop as `marked`, and those that had already ended as `gone`.
     result = operations.cancel(ids_to_cancel, force=force, recover=True)
     with_unresponsive_worker = abandoned_ids(result.marked)
 
@@ -86,7 +88,7 @@ def _has_restarted(job: Any) -> bool:
     """Return whether a finished job called `restart()`. `job` is a ListedJob or a model's row."""
     if isinstance(job, ListedJob):  # It comes without its result, so this takes a query.
         return bool(operations.successors([job.id]))
-    if getattr(job, "result", None) is None:
+    if getattr(job, "result", None) is None:  # Only the row of a finished job can have a result.
         return False
     result = job.view.result  # `restart()` stores a result such as {"restarted_as": "42"}.
     return isinstance(result, dict) and list(result) == ["restarted_as"]

@@ -32,6 +32,7 @@ REQUEUED: Final = Effect(
 
 
 def _requeue(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
+    # A run that began after the confirmation was shown (`terms.seen`) is left alone.
     requeued_ids = frozenset(operations.requeue_running(ids, terms.seen))
     yield REQUEUED, requeued_ids
 
@@ -42,6 +43,7 @@ def _requeue(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
 
 
 def _objection(job: Any) -> Text:
+    """Return why a running job cannot be requeued, or "" if it can."""
     if being_cancelled := CANCEL.objection(job):
         return being_cancelled
     return UNREPEATABLE if operations.unrepeatable([job.id]) else ""

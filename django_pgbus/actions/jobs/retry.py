@@ -45,11 +45,13 @@ LEFT_ITS_BATCH: Final = Effect(
 
 
 def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
-    if state != "dead":  # Only RETRY_OR_RUN accepts other states.
+    if state != "dead":  # `pgbus retry` (RETRY_OR_RUN) also accepts jobs that wait for their next attempt.
         yield from run_now(ids, state, terms)
         return
 
-    # In bulk, the child of a workflow that no longer waits for it is `skipped`.
+    # The result has the retried `ids`, and as `members` those of them that were in a batch. `refused` has the jobs that a
+    # uniqueness key or a concurrency limit has rejected. `skipped` has the children of workflows that no longer wait for
+    # them. Such a child is retried only if the operator chose it on purpose, and then `terms.bulk` is False.
     redriven = redriving.redrive(ids, bulk=terms.bulk)
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members
@@ -71,7 +73,7 @@ def _describe_refusal(refusal: Refusal, masked_names: Mapping[str, str]) -> str:
     if isinstance(refusal, KeyConflict) and refusal.holder is not None:
         text = gettext("job or batch %(holder)s holds its uniqueness key %(key)s")
         return text % {"holder": refusal.holder, "key": key}
-    # The holder ended before it could be read.
+    # Another job had the uniqueness key, but ended before its id could be read.
     return gettext("other jobs held its uniqueness key %(key)s") % {"key": key}
 
 

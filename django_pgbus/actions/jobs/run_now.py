@@ -64,9 +64,11 @@ USES_LAST_ATTEMPT: Final = Effect(json_field="", log_text="", message=LAST_ATTEM
 def run_now(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     """Make the jobs due. Yield each effect, or reason for no change, with the ids of its jobs."""
     waiting_workflows = frozenset(workflow_stats.waiting_kinds(ids))
-    # The command asks no question about a single job, so its result carries the warning.
+    # For many jobs (`bulk`), the confirmation has already warned of last attempts. The command asks no question about a
+    # single job, so that job's warning must be in the result.
     on_last_attempt = set() if terms.bulk else _on_last_attempt(_attempts_left(ids))
 
+    # The jobs are now `in_line` (ready), or due but still `parked` for a slot or a key, or were `left` unchanged.
     moved = operations.run_now(ids)
     yield MADE_READY, moved.in_line - waiting_workflows
     yield MADE_DUE, moved.parked - waiting_workflows
@@ -101,11 +103,16 @@ def run_now_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
 
 
 def _attempts_left(ids: Sequence[int]) -> dict[int, int | None]:
-    """Return how many attempts the delayed and parked ones among the first jobs have left, or None if that is unknown."""
-    codes = Codes()
+    """
+    Return {job id: attempts left}, with None for a job whose limit on attempts is unknown.
+
+    Only the first `MAX_EXAMINED_ATTEMPTS` jobs are read, and only those that are delayed or parked are listed.
+    """
+    codes = Codes()  # This looks up the task or handler that a job runs.
     attempts_left: dict[int, int | None] = {}
     for job in job_sql.ATTEMPTS.rows(ids=list(ids[:MAX_EXAMINED_ATTEMPTS])):
-        if external.is_sent(job.constraints):  # Each call of Celery's `retry()` can name its own limit.
+        # The limit of a job that Celery has sent is unknown, because each call of Celery's `retry()` can name its own.
+        if external.is_sent(job.constraints):
             attempts_left[job.id] = None
             continue
 

@@ -20,11 +20,16 @@ VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
 
 def logged_as(key: ListedKey) -> Semaphore:
     """Return the object whose history in the admin log lists the changes to a key."""
+    # `reference` is the key itself or, if the key has a secret and is shown masked, its encrypted form.
     return apps.get_model("pgbus", "Semaphore")(key=key.reference, name=key.name)
 
 
 def parse_seen_at(data: Data) -> str | None:
-    """Return the database time of the confirmation, in UTC because PostgreSQL rejects offsets of 16 hours or more."""
+    """
+    Return the database's time at which the confirmation was shown, or None if the form has no valid `seen_at`.
+
+    The time is converted to UTC, because PostgreSQL rejects offsets of 16 hours or more, which Python accepts.
+    """
     try:
         return datetime.fromisoformat(data.get("seen_at", "")).astimezone(UTC).isoformat()
     except (ValueError, OverflowError):

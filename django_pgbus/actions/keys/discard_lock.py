@@ -72,12 +72,15 @@ class DiscardLock(Action):
             text = gettext("The lock of job %(id)s was released.") % {"id": lock.message}
 
         def discard() -> bool:
+            """Release the key. Return False if that job or batch no longer holds it."""
             was_held = unique_keys.discard_lock(StoredKey(lock.key), lock.message)
             if was_held:
-                promote_waiting_jobs = partial(promoting.promote_parked, (), [lock.key])
+                promote_waiting_jobs = partial(promoting.promote_parked, semaphores=(), unique_keys=[lock.key])
+                # With `robust`, a failure here is only logged. The key is free by then, and a sweep moves the jobs later.
                 transaction.on_commit(promote_waiting_jobs, using=database(), robust=True)
             return was_held
 
+        # This unsaved object only tells the admin log which key the entry is about.
         row = apps.get_model("pgbus", "UniquenessKey")(key=lock.reference, name=lock.name)
         if not log.change(row, discard, text):
             raise RefusedError(self.not_found_message)

@@ -3,6 +3,9 @@ Discard the jobs that are parked for concurrency keys.
 
 Workflows that have started their steps are kept, because their work would stay half done. Jobs that were parked after
 the confirmation are kept too: it posts back the id of the newest parked job (`up_to`) and the database's time (`seen_at`).
+
+The database calls a concurrency key a "semaphore". A `Count` stops at `MAX_COUNT`, and its `more` then says that its
+`number` is only a lower bound.
 """
 
 from __future__ import annotations
@@ -54,7 +57,7 @@ class DiscardParked(Action):
 
         ids = blocked_executions.preview_discard("semaphore", [key.key for key in keys])
         has_more = parked.number > MAX_COUNT  # The preview is cut off there.
-        newest_id = max(key.highest or 0 for key in keys)
+        newest_id = max(key.highest or 0 for key in keys)  # `highest` is the id of the key's newest parked job.
         return Confirmation(
             title=ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", to_discard) % params,
             warning=ngettext(

@@ -19,7 +19,7 @@ from django_pgbus.reporting import keys as key_names
 
 
 class Resume(Action):
-    """End the pause of a key and close its breaker. The query's `waits_for` can restrict that to one kind of key."""
+    """End the pause of a key and close its breaker. The query's `waits_for`, such as "rate", selects one kind of stop."""
 
     name = "resume"
     permissions = (VIEW_LIMITED, "pgbus.override_limit")

@@ -3,6 +3,8 @@ Override the limit of a concurrency key (`KeyStats`) or a rate key (`RateStats`)
 
 The query has the `key`, and its `kind`: "rate", or anything else for a concurrency key. The operator either enters a
 limit, which is `to` jobs and for a rate also `per` seconds, or presses one of the buttons in `CHOICES`.
+
+The *declared* limit is the one in the task's code. An override replaces it, and an override of 0 pauses the key.
 """
 
 from __future__ import annotations
@@ -60,7 +62,11 @@ class SetLimit(Action):
     not_found_message = _("Nothing was changed: this key is not in use.")
 
     def find(self, query: Data) -> KeyStats | RateStats | None:
-        """Return the key if it is in use or has an override. Only the command line can force the change of another."""
+        """
+        Return the key's statistics, or None if the key is not in use and has no override.
+
+        With the command's `--force`, such a key is accepted too, so that its limit can be set before it has jobs.
+        """
         kind = query.get("kind", "")
         text = query.get("key", "")
         if key_stats := key_names.limited_key(kind, text):
@@ -81,6 +87,7 @@ class SetLimit(Action):
         if isinstance(key_stats, KeyStats):
             return ConcurrencyLimitForm(data, initial={"to": key_stats.limit})
 
+        # `rate` is the declared rate, or None if no job has stored it. The period then defaults to one second.
         fallback_period = key_stats.rate.seconds if key_stats.rate else 1
         current_rate = key_stats.override or key_stats.rate
         if current_rate is None:
@@ -97,6 +104,7 @@ class SetLimit(Action):
             choices.append(("pause", _("Pause")))
         if override.to is not None:
             choices.append(("restore", _("Restore the declared limit")))
+        # The page shows each of `criteria` as a label with a value, and each of `choices` as a further button.
         return Confirmation(
             title=_("Set the rate limit") if isinstance(key_stats, RateStats) else _("Set the concurrency limit"),
             warning=_(
@@ -154,6 +162,7 @@ def _describe_limit(to: int, per: float | None) -> str:
 
 def limit_texts(key: KeyStats | RateStats) -> tuple[str, str]:
     """Return the limit that applies to a key and, if that is an override, a note with the declared limit."""
+    # A concurrency key's declared limit is its `capacity`, and a rate key's is its `rate`.
     if isinstance(key, KeyStats):
         declared = "" if key.capacity is None else formatting.number(key.capacity)
     else:

@@ -23,7 +23,8 @@ def finished_ancestors(jobs: Sequence[JobDetails]) -> dict[int, list[JobDetails]
     of the workflow that made its call first.
     """
     ancestors_by_job: dict[int, list[JobDetails]] = {}
-    # For each job, the call whose parent is looked up next. A child is always in a batch, which `gather()` creates.
+    # For each job, the call whose parent is looked up next. Only two kinds of job can have a workflow above them: a member
+    # of a batch, because `gather()` puts its children into one, and a rerun, whose original may have been a child.
     call_by_job = {job.id: task_reruns.call_of(job) for job in jobs if job.batch_id or document.rerun_in(job.payload)}
     while call_by_job:
         # The members of an ordinary batch have the parent None.
@@ -39,7 +40,7 @@ def finished_ancestors(jobs: Sequence[JobDetails]) -> dict[int, list[JobDetails]
             if parent := finished_parents.get(parent_id):
                 ancestors_by_job.setdefault(job_id, []).append(parent)
                 next_call_by_job[job_id] = task_reruns.call_of(parent)
-            else:  # A dead letter is no finished job, but its own parent may be one.
+            else:  # The parent is not finished: it may be a dead letter. Do not list it, but go on to its own parent.
                 next_call_by_job[job_id] = parent_id
         call_by_job = next_call_by_job
     return ancestors_by_job

@@ -40,13 +40,15 @@ CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow creates it ag
 
 def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
     """Yield each reason for not running jobs again, with the ids of those jobs in this batch of a selection."""
-    successor_by_id = operations.successors(ids)
+    successor_by_id = operations.successors(ids)  # for the jobs that have called `restart()`
     event_jobs: list[JobDetails] = []
     task_jobs: list[JobDetails] = []
     refused_jobs: list[JobDetails] = []
     refusal_by_id: dict[int, str] = {}
     for job in stats.finished_jobs(ids):
-        if terms.bulk and not _has_run(job):  # A job that was chosen on purpose may run for the first time.
+        # A selection (`bulk`) may include jobs that never ran, such as cancelled or expired ones, and must not start them.
+        # An operator who chose such a job on purpose may run it.
+        if terms.bulk and not _has_run(job):
             yield NEVER_RAN, [job.id]
         elif job.ended_at and aware(job.ended_at) > aware(terms.seen):
             yield gettext("it finished after the confirmation was shown"), [job.id]
@@ -60,8 +62,9 @@ def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator
         else:
             task_jobs.append(job)
 
-    # A workflow also creates a child whose stored call cannot be repeated, for example because its parameters have changed.
-    child_ids = _created_again([*task_jobs, *refused_jobs], task_jobs, kept, terms)
+    # Check the refused jobs too. A child may be refused because its task's parameters have changed, but if its workflow runs
+    # again, that creates a new child. No work is then missing, so report this instead of the refusal.
+    child_ids = _created_again([*task_jobs, *refused_jobs], repeatable=task_jobs, kept=kept, terms=terms)
     yield CREATED_AGAIN, child_ids
     for id, refusal in refusal_by_id.items():
         if id not in child_ids:
@@ -92,7 +95,8 @@ def _created_again(
     """
     Return the ids of those `jobs` that the rerun of a workflow above them creates again.
 
-    A workflow runs again if it is `repeatable` in this batch, if an earlier batch has `kept` it, or if its call is covered.
+    `repeatable` are the jobs of this batch that nothing keeps from running again. A workflow runs again if it is one of
+    them, if an earlier batch has `kept` it, or if its call is covered.
     """
     ancestors_by_job = finished_ancestors(jobs)
     if not ancestors_by_job:
@@ -106,7 +110,11 @@ def _created_again(
 
 
 def _duplicate_ids(jobs: Sequence[JobDetails], work_of: Callable[[JobDetails], Any], covered: set[Any]) -> list[int]:
-    """Return the ids of the jobs whose work, a call or a pair, is `covered` or is that of an earlier one of `jobs`."""
+    """
+    Return the ids of the jobs whose work is in `covered` already. `work_of` returns a job's call or its pair.
+
+    Each job's work is added to `covered`, so of several jobs with the same work only the first runs again.
+    """
     ids = []
     for job in jobs:
         work = work_of(job)
@@ -121,12 +129,13 @@ def _covered_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms
     events = {job.event_id for job in jobs if job.event_id}
     covered = reruns.pairs_rerun_since(events, aware(terms.seen))
     if kept:
-        covered |= reruns.finished_pairs(events, partial(_contains, kept))
+        covered |= reruns.finished_pairs(events, is_wanted=partial(_contains, kept))
     return covered
 
 
 def _covered_calls(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[int]:
     """Return those calls of the jobs that were rerun since the confirmation, or that a kept job makes too."""
+    # `last_id` was the highest job id just before the confirmation, so only later jobs need to be searched.
     rerun_calls = task_reruns.calls_rerun_since(jobs, aware(terms.seen), terms.last_id)
     return rerun_calls | task_reruns.calls_made_by(kept, jobs)
 

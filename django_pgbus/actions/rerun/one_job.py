@@ -2,8 +2,12 @@
 Run one finished job again, as a new job with the same arguments. The job of an event handler gets the same event.
 
 The stored payload and keys are copied instead of being computed again. They may depend on the first caller's tenant or
-other context, which the operator does not have. A feature whose library has its own ids defines `can_repeat(payload)` and
-`store(job)` in its `rerunning` module. For the job of an event handler, see `events/reruns.py`.
+other context, which the operator does not have. For the job of an event handler, see `events/reruns.py`.
+
+A job that another task library has sent, such as Celery, has that library's own id in its payload, and the copy needs a
+new one. So the feature that supports the library has a `rerunning` module, with `can_repeat(payload)` and `store(job)`.
+
+To *announce* a new job is to send Django's `task_enqueued` signal for it. That happens after the transaction.
 """
 
 from __future__ import annotations
@@ -66,7 +70,12 @@ class Rerun(Action):
         return job
 
     def is_offered(self, job: Any) -> bool:
-        """Return whether a finished job's page gets the button. Following its restarts could take too long."""
+        """
+        Return whether a finished job's page gets the button.
+
+        A job that has called `restart()` gets none. This recognizes it by its result, because looking up the jobs that have
+        continued it, as `find()` does, could take too long.
+        """
         if why_not_repeatable(job):
             return False
         has_restarted = (job.result or "").startswith('{"restarted_as":')  # as `restart()` stores it
@@ -96,13 +105,15 @@ class Rerun(Action):
             situation=gettext("Only the handler %(handler)s gets the event %(event)s on %(topic)s again.") % params,
             warning=_COMPLETED_BEFORE if is_repeat else _NOT_COMPLETED,
             button=self.label,
-            # If a duplicate completes the event meanwhile, the operator has not agreed to repeat it.
+            # The page may say that the event is not completed, and another job may complete it before the operator
+            # confirms. This field then tells `carry_out()` that the operator has not agreed to handle the event twice.
             hidden=[] if is_repeat else [("not_completed", "yes")],
         )
 
     def carry_out(self, job: JobDetails, data: Data, log: Operator) -> Result:
         """Enqueue the new job, unless its uniqueness key or concurrency limit refuses it."""
         with masking_errors(f"run job {job.id} again"), transaction.atomic(using=database()):
+            # The form has `not_completed` if the confirmation said that the handler had not completed the event.
             copy = enqueue_again(job, may_repeat=not data.get("not_completed"))
             params = {"id": copy.id, "original": job.id, "task": copy.task, "queue": copy.queue}
             text = gettext("Job %(original)s was enqueued again as job %(id)s.") % params
@@ -130,10 +141,14 @@ def enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> Copy:
     """
     Enqueue a copy of a finished job in the caller's transaction, or raise the error that refuses it.
 
-    Without `may_repeat`, an idempotent handler skips the copy if it has completed the event in another job.
+    `may_repeat` matters only for an idempotent event handler that has already completed the event. If True, the handler
+    handles the event a second time. If False, it skips the copy as it would skip any duplicate.
     """
-    # The copy's payload records which job it repeats, when it was enqueued, and which job made the call first.
-    rerun = document.StoredRerun(original.id, aware(original.now).timestamp(), task_reruns.call_of(original))
+    # The copy's payload records which job it repeats, and when. `first` differs from `original` if that is a rerun itself.
+    # With this record, a later selection can tell that the work has already been enqueued again.
+    rerun = document.StoredRerun(
+        original=original.id, at=aware(original.now).timestamp(), first=task_reruns.call_of(original)
+    )
     job = replace(original, payload=document.as_rerun(original.payload, rerun))
     if job.event_id is None:
         return _call_again(job)
@@ -143,17 +158,23 @@ def enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> Copy:
 def _call_again(original: JobDetails) -> Copy:
     """Enqueue a finished job's task with its arguments."""
     job = redriving.copy_of(original)
-    library = _rerunning_module(original)
-    outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
+    other_library = _rerunning_module(original)  # None for a job of a Django task
+    # `create.RERUN` keeps the copy from being merged into a debounced job, and leaves the signal to the caller.
+    outcome = other_library.store(job) if other_library else create.create([job], create.RERUN)[0]
     if not isinstance(outcome, Enqueued):  # Its uniqueness key or concurrency limit has refused it.
         raise outcome.error(job.task)
-    if library:  # Only a job from `create.create()` is left for the caller to announce.
+    if other_library:  # `task_enqueued` is only sent for Django tasks. Celery has signals of its own.
         return Copy(outcome.id, job.task, job.queue)
     return Copy(outcome.id, job.task, job.queue, to_announce=[(job, outcome)])
 
 
 def _handle_again(original: JobDetails, *, may_repeat: bool) -> Copy:
-    """Enqueue a finished job's event for its handler."""
+    """
+    Enqueue a finished job's event for its handler.
+
+    An idempotent handler normally skips an event that it has completed. With `may_repeat`, the new job is marked as a
+    deliberate repeat, which the handler does not skip.
+    """
     handler = _handler(original)
     is_repeat = may_repeat and reruns.was_completed(original, handler)
     outcome = reruns.enqueue(original, handler, is_repeat=is_repeat)
@@ -170,7 +191,7 @@ def _handler(job: JobDetails) -> Handler:
 
 
 def _rerunning_module(job: JobDetails) -> Any:
-    """Return None unless another library, such as Celery, sent the job and can repeat it."""
+    """Return the `rerunning` module that can copy a job of another library, such as Celery, or None if there is none."""
     for module in features.modules("rerunning"):
         if module.can_repeat(job.payload):
             return module
@@ -187,6 +208,8 @@ def why_not_repeatable(job: JobDetails) -> Text:
     if job.topic is not None:  # A job with a topic but no event handles a stream entry.
         return _("The job of a stream entry cannot run again. Append the entry again instead.")
 
+    # A link of a chain, one of pgbus's own tasks, and a Celery job that no `rerunning` module accepts (such as a part of
+    # a canvas) are each only one step of a larger operation.
     is_internal_task = job.task.startswith("django_pgbus.")
     if document.has_chain(job.payload) or is_internal_task or (is_from_other_library and not _rerunning_module(job)):
         return _(

@@ -2,6 +2,9 @@
 Run a selection of finished jobs again, each as a new job with the same arguments.
 
 `leave_out()` passes over the jobs whose work would be enqueued twice, such as the children of a selected workflow.
+
+A `Tally` collects the result: how many jobs were enqueued and, in `unchanged`, the reason for each job that was not.
+To *announce* a new job is to send Django's `task_enqueued` signal for it.
 """
 
 from __future__ import annotations
@@ -42,7 +45,11 @@ ENQUEUED: Final = Effect(
 
 
 def _enqueue_selected(original: JobDetails) -> one_job.Copy:
-    """Enqueue a copy. A refusal speaks of this job only, because the selection's other jobs are enqueued."""
+    """
+    Enqueue a copy, or raise RefusedError with a reason about this job.
+
+    `masking_errors()` would say "No job was enqueued", which is wrong when the selection's other jobs are enqueued.
+    """
     try:
         return one_job.enqueue_again(original)
     except JobNotUnique:
@@ -69,22 +76,28 @@ def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
 
 
 def _batch_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
-    """Warn of the members of ordinary batches. They are never left out, because a batch does not record who created it."""
+    """
+    Return a warning for the confirmation if some of the jobs are in a batch that no workflow has created.
+
+    Such a batch does not record which job created it. So its members cannot be left out when that job is selected too, and
+    they would run twice. `partial` is unused, but every action's `notes` function is called with it.
+    """
     parent_by_member = children.parents_of_ended(ids[:MAX_COUNT])
-    has_ordinary_batch = None in parent_by_member.values()  # No workflow has created such a batch.
+    has_ordinary_batch = None in parent_by_member.values()
     return [str(BATCH_MEMBERS)] if has_ordinary_batch else []
 
 
 def take_back_children(tally: Tally) -> list[int]:
     """
-    Remove the children that a preview has left out from its tally, and return their ids.
+    Remove from a preview's tally the children that were left out because their workflow runs again. Return their ids.
 
-    The caller passes them to `carry_out()` too, which enqueues them after all if their workflow is refused.
+    The preview cannot know whether a uniqueness key or a limit will refuse that workflow. So the caller passes these ids to
+    `carry_out()` too, which decides again, and enqueues a child itself if its workflow is refused.
     """
     ids = [id for id, reason in tally.unchanged.items() if reason == str(CREATED_AGAIN)]
     for id in ids:
         del tally.unchanged[id]
-    tally.harmless_count -= len(ids)
+    tally.harmless_count -= len(ids)  # They were counted among the unchanged jobs that are no failure.
     return ids
 
 
