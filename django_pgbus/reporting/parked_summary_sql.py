@@ -3,7 +3,8 @@
 from django_pgbus.postgres import Statement
 
 # Returns `limit` of these parked jobs. The tasks take turns, the most frequent first. `number` counts the jobs of the row's
-# task, while `total` and `oldest` cover all the jobs.
+# task, and `total` all the jobs. `oldest` is their longest wait in seconds. It leaves out the jobs with a `due_at`, which
+# may not run yet and so are not waiting for their key.
 PARKED_BY_TASK = Statement(
     sql="""
     SELECT id, task,

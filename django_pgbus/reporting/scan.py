@@ -66,7 +66,7 @@ class _StepResult(NamedTuple):
     stopped_early_at: int | None  # If a limit ended the step inside its window, the next one continues below this id.
 
 
-def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -> tuple[list[int], int | None]:
+def oldest_matches(filter: JobFilter, start: int, max_matches: int, seconds: float) -> tuple[list[int], int | None]:
     """
     Return the lowest ids from `start` that match, and the id at which to continue, or None if no job is left.
 
@@ -79,15 +79,15 @@ def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -
     ids: list[int] = []
     while True:
         # The first id after a range of at most `rows` jobs per table, or None if all remaining jobs fit in that range.
-        next_start = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
+        next_start = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(max_matches, FIRST_STEP_ROWS)).id
         scan = Scan(filter, before=next_start or MAX_JOB_ID, min_id=start)
         while not scan.complete:
             ids += scan.run(MAX_STEP_ROWS, seconds)
         ids.sort()
 
-        if len(ids) > wanted:
-            return ids[:wanted], ids[wanted]
-        if next_start is None or len(ids) == wanted or monotonic() >= deadline:
+        if len(ids) > max_matches:
+            return ids[:max_matches], ids[max_matches]
+        if next_start is None or len(ids) == max_matches or monotonic() >= deadline:
             return ids, next_start
         start = next_start
 
@@ -97,7 +97,7 @@ class Scan:
     A search in progress. All jobs with an id of at least `before` have been covered.
 
     `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
-    that found all it wanted, both also include the rest of its last step.
+    that found enough matches, both also include the rest of its last step.
     """
 
     def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID, min_id: int = 0) -> None:
@@ -124,9 +124,9 @@ class Scan:
         self._reach = FIRST_STEP_ROWS
         self._indexes = _Indexes(filter, self.states, self.places)
 
-    def run(self, wanted: int, seconds: float, steps: int | None = None) -> list[int]:
+    def run(self, max_matches: int, seconds: float, steps: int | None = None) -> list[int]:
         """
-        Return the ids of the next `wanted` matches, or of those found within `seconds` or that many `steps`.
+        Return the ids of the next `max_matches` matches, or of those found within `seconds` or that many `steps`.
 
         At least one step is finished. If the first one times out, it is tried again with few rows and more time.
         """
@@ -137,7 +137,7 @@ class Scan:
         while not self.complete:
             try:
                 with transaction.atomic(using=database()), time_limited(timeout_ms):
-                    self._add_matches(ids, wanted, deadline, steps)
+                    self._add_matches(ids, max_matches, deadline, steps)
                 break
             except OperationalError as error:
                 if getattr(error.__cause__, "sqlstate", None) != CANCELED:
@@ -173,17 +173,17 @@ class Scan:
             return []
         return Scan(replace(self.filter, text="", event=self.typed_event_id), self.before).run(limit, STEP_SECONDS)
 
-    def _add_matches(self, ids: list[int], wanted: int, deadline: float, max_steps: int | None) -> None:
+    def _add_matches(self, ids: list[int], max_matches: int, deadline: float, max_steps: int | None) -> None:
         """Take steps until a limit is reached. `ids` is extended in place, so that it survives a step that times out."""
         steps_taken = 0
-        while not self.complete and len(ids) < wanted:
-            ids += self._step(wanted - len(ids))
+        while not self.complete and len(ids) < max_matches:
+            ids += self._step(max_matches - len(ids))
             steps_taken += 1
             if monotonic() >= deadline or steps_taken == max_steps:
                 return
 
-    def _step(self, wanted: int) -> list[int]:
-        """Cover the next window and return the ids of its matches. Stop inside the window once `wanted` are found."""
+    def _step(self, max_matches: int) -> list[int]:
+        """Cover the next window and return the ids of its matches. Stop inside the window once `max_matches` are found."""
         possible_ids = self._possible_ids()
         started = monotonic()
         restrictions = self._restrictions(possible_ids, self._reach)
@@ -193,8 +193,8 @@ class Scan:
         # A window that is not full has all jobs down to the lowest allowed id.
         low = window.low if window.number >= self._reach else lowest_allowed
 
-        ids, stopped_early_at = self._matches_from(low, wanted, restrictions)
-        if stopped_early_at is not None and len(ids) < wanted:
+        ids, stopped_early_at = self._matches_from(low, max_matches, restrictions)
+        if stopped_early_at is not None and len(ids) < max_matches:
             # The caller may stop here and report what was covered, so count only that part of the window.
             window = self._window(stopped_early_at, restrictions)
 
@@ -237,17 +237,17 @@ class Scan:
         """Return a row about the next `reach` jobs down to `low`: their `number`, their lowest id, and its enqueue time."""
         return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._reach, **restrictions)
 
-    def _matches_from(self, low: int, wanted: int, restrictions: dict[str, str | None]) -> _StepResult:
-        """Return up to `wanted` matches among the uncovered jobs down to `low`."""
+    def _matches_from(self, low: int, max_matches: int, restrictions: dict[str, str | None]) -> _StepResult:
+        """Return up to `max_matches` matches among the uncovered jobs down to `low`."""
         # A text and an error group are checked after the query, so not every fetched row will match.
-        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
+        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(max_matches, MAX_STEP_ROWS)
         rows = self._candidates(low, self.before, limit, restrictions)
 
         ids = []
         for row in self._in_error_group(rows):
             if self._contains_text(row):
                 ids.append(row.id)
-                if len(ids) == wanted:
+                if len(ids) == max_matches:
                     return _StepResult(ids, stopped_early_at=row.id)
 
         # A query that reached either limit may have left out older candidates. The last row's `bytes` sums up all rows.

@@ -77,10 +77,10 @@ def find(
     leading_ids = [typed_id] if is_first_page and typed_id and scan.exact_match() else []
     room = limit - len(leading_ids)
 
-    wanted = room + 1  # One more match than fits tells whether there is a next page.
+    max_matches = room + 1  # One more match than fits tells whether there is a next page.
     if typed_id is not None:
-        wanted += 1  # The scan may return the job that is left out.
-    ids = [id for id in scan.run(wanted, seconds, steps) if id != typed_id]
+        max_matches += 1  # The scan may return the job that is left out.
+    ids = [id for id in scan.run(max_matches, seconds, steps) if id != typed_id]
     has_more_matches = len(ids) > room
     if is_first_page and len(ids) < room and not scan.complete:
         # The time ran out. If the text is an event's id, an index still finds that event's older jobs.

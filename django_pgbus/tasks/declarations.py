@@ -51,8 +51,12 @@ def _terms(rule: Any) -> dict[str, Any]:
 
 
 def _resolve(path: str, declaration: Declaration | None) -> str | None:
-    """Return this code's path for a task that another release declares, and that may have been renamed, or None."""
-    assert declaration is not None
+    """
+    Return this code's path for a task that another release declares, and that may have been renamed.
+
+    None means that no rename is known, so the task's keys stay as they are.
+    """
+    assert declaration is not None  # Only a kind with `stored` names is asked about a name without one.
     # A default key is made from the task's first path, and so is every debounce key. Only these depend on noticing a
     # rename, so no other task is worth a module's import, which may be slow.
     has_default_key = "debounce" in declaration.terms or any(not terms["key"] for terms in declaration.terms.values())
