@@ -64,7 +64,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         }
 
     def _relay_row(self, request: HttpRequest, relay_stats: RelayStats, snapshot: SystemSnapshot) -> dict[str, Any]:
-        """Return the row of a relay. A relay is a consumer group, so its status is that of the group."""
+        """A relay is a consumer group, so its status is that of the group."""
         stream = relay_stats.stream
         group = relay_stats.group
         row = {
@@ -81,7 +81,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         return {
             **row,
             "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
-            "standing": stream_labels.standing(stream, group, snapshot.workers),  # the status label
+            "standing": stream_labels.standing(stream, group, snapshot.workers),
             "holds": list(stream_labels.holds(group, snapshot)),  # sentences on what keeps the group from advancing
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",

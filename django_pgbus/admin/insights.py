@@ -229,6 +229,6 @@ def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
 
 
 def _axis_time(at: datetime, window: Window) -> str:
-    """Return a label of the time axis, such as "Mon 4" in the chart of a week and "14:30" in the others."""
+    """Return a label such as "Mon 4" or "14:30"."""
     local = localtime(at) if is_aware(at) else at
     return date_format(local, "D j") if window is Window.WEEK else f"{local:%H:%M}"

@@ -176,7 +176,11 @@ def for_error_entry(document: str) -> dict[str, int]:
 
 
 def without_expiry(document: str) -> str:
-    """Return a stored payload without the job's expiry. The other options are kept."""
+    """
+    Return a stored payload without the job's expiry.
+
+    `due_in` and `due_at` are dropped too, because they only say from when `expires` counts. The other options are kept.
+    """
     member = _find_options(document)
     if "expires" not in member.options:
         return document

@@ -14,11 +14,15 @@ class Release(models.Model):
     # A hash of what the discovered modules declare. It is equal for a release's `migrate` and its workers, whereas the
     # fingerprint also covers whatever else a process has imported.
     core = models.CharField(max_length=32)
-    apps = models.JSONField()
+    apps = models.JSONField()  # the names of the installed apps, which tell apart projects that share the database
     declarations = models.JSONField()  # by kind and name
     first_seen_at = models.DateTimeField(db_default=ClockTimestamp())
-    deployed_at = models.DateTimeField(db_default=ClockTimestamp())  # orders the releases; each `migrate` renews it
+    # Orders the releases. Each `migrate` of this release sets it to now. A worker that inserts the row copies it from the
+    # newest release with the same `core`, if there is one, so that old code does not look like a new deploy.
+    deployed_at = models.DateTimeField(db_default=ClockTimestamp())
+    # When `migrate` last stored this release. Unlike `deployed_at`, it is NULL if only workers have stored it.
     migrated_at = models.DateTimeField(null=True)
+    # When a worker was last known to run this release, or NULL if none has. It is renewed every few minutes while one does.
     worked_at = models.DateTimeField(null=True)
 
     class Meta:

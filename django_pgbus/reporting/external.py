@@ -87,8 +87,7 @@ def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
         ids_by_source[tasks.source].update(filter(_is_storable, tasks.ids))
     readings = {source: source.read(ids) if ids else {} for source, ids in ids_by_source.items()}
 
-    # A chain sends each task only after the previous one has succeeded, so its source may know none of a result's tasks yet.
-    # For such a result, ask whether the first of its `last` tasks, which produce its value, may still be sent.
+    # A chain may not have reached any of a result's tasks yet, and then its source knows none of them.
     unsent_by_source: dict[Source, set[str]] = defaultdict(set)
     for tasks in followed:
         if tasks.may_be_sent_later and readings[tasks.source].keys().isdisjoint(tasks.ids):

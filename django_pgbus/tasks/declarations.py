@@ -56,7 +56,8 @@ def _resolve(path: str, declaration: Declaration | None) -> str | None:
 
     None means that no rename is known, so the task's keys stay as they are.
     """
-    assert declaration is not None  # Only a kind with `stored` names is asked about a name without one.
+    # `declaration` is None only for a name that pgbus stored before it recorded releases, and `TASKS` lists no such names.
+    assert declaration is not None
     # A default key is made from the task's first path, and so is every debounce key. Only these depend on noticing a
     # rename, so no other task is worth a module's import, which may be slow.
     has_default_key = "debounce" in declaration.terms or any(not terms["key"] for terms in declaration.terms.values())
@@ -74,6 +75,7 @@ def _declared_signatures() -> dict[str, Declaration]:
     for path, module in _imported_tasks().items():
         with contextlib.suppress(ImportError, TypeError, ValueError):  # A worker could not check this task's calls.
             task = import_task(path)
+            # A worker calls the outermost decorator's wrapper, which may take other arguments than the function inside it.
             signature = read_signature(task.func, follow_wrapped=False)
             terms = call_shapes.terms_of(signature, takes_context=bool(task.takes_context))
             declarations[path] = Declaration(module, terms)
@@ -85,7 +87,7 @@ def _declared_modules() -> dict[str, Declaration]:
     Return the queues of each module's tasks. An app's `tasks` is listed even if it has none, to show that they are gone.
 
     `migrate` and the workers of the same code may import different modules, but must get the same hash in `Release.core`.
-    That hash skips a `Declaration` whose module is "", so these have that module.
+    So each `Declaration` here is given "" as its module, which keeps it out of that hash.
     """
     app_task_modules = (f"{app.name}.tasks" for app in apps.get_app_configs())
     queues: dict[str, set[str]] = {module: set() for module in app_task_modules if module in sys.modules}

@@ -120,11 +120,15 @@ def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker
     for key in keys:
         due_heads_by_key[key] = [head._replace(due=AT_ONCE) for head in heads_by_key[key] if head.due <= soon]
     backlog.update(due_heads_by_key)
-    # A floor of 0 searches each level from its start.
+    # A floor of 0 searches each level from its start. Suspects, whose process has crashed, are claimed after all other
+    # jobs, so their levels cannot hold a head back.
     first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
 
     # Each head comes with the id of its level's first ready job, which the claim must not overtake.
-    for head, first_ready_id in backlog.choose(len(keys), first_ready_ids, paused_queues=()).items():
+    # Ask for as many heads as there are keys, so that if one cannot be claimed, the next is tried.
+    # No queue needs to be named as paused, because `pacing.heads()` has left those out.
+    chosen = backlog.choose(max_heads=len(keys), first_ready_ids=first_ready_ids, paused_queues=())
+    for head, first_ready_id in chosen.items():
         lease = get_settings().VISIBILITY_TIMEOUT
         deliveries = pacing.claim_waiting(
             {head: first_ready_id}, max_jobs=1, worker=worker, lease=lease, extra_seconds=RATE_AHEAD_SECONDS

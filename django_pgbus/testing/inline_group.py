@@ -135,7 +135,6 @@ class InlineGroup:
         """
         has_ordering_keys = self.consumer.key is not None
         keys_by_position: dict[int, str | None] = {}
-        # The range and its ordering keys are taken in one transaction.
         with transaction.atomic(using=database()) if has_ordering_keys else nullcontext():
             claim = leases.claim(
                 self.group,

@@ -74,7 +74,7 @@ class SetLimit(Action):
         if query.get("force") is not True:  # A query string can only hold text, so it cannot force.
             return None
 
-        # Make empty statistics for the unused key. Its name is masked, since no job tells which parts are sensitive.
+        # The unused key's name is masked, since no job tells which parts are sensitive.
         stored_key = secret_keys.resolve(text)
         if kind == "rate":
             return RateStats(key=stored_key, name=MASK, rate=None, next_in=0, waiting=Count(0), sample=None)
@@ -87,7 +87,7 @@ class SetLimit(Action):
         if isinstance(key_stats, KeyStats):
             return ConcurrencyLimitForm(data, initial={"to": key_stats.limit})
 
-        # `rate` is the declared rate, or None if no job has stored it. The period then defaults to one second.
+        # `rate` is the declared rate, or None if no job has stored it.
         fallback_period = key_stats.rate.seconds if key_stats.rate else 1
         current_rate = key_stats.override or key_stats.rate
         if current_rate is None:

@@ -232,7 +232,7 @@ def _vacuum_row(table: TableStats) -> dict[str, Any]:
 
 
 def transaction_row(transaction: OpenTransaction) -> dict[str, Any]:
-    """Return the row for an open transaction, including the SQL statement with which an operator can end it."""
+    """Return the row, including the SQL statement with which an operator can end the transaction."""
     name = formatting.printable(transaction.name)  # a prepared transaction's gid, or else the backend's process id
     if transaction.prepared:
         who = gettext("prepared transaction %(name)s")

@@ -52,9 +52,8 @@ def dead_tasks(within: timedelta | None = None) -> list[DeadTask]:
 
 
 def _dead_task(row: Any, cap: int) -> DeadTask:
-    # `row.number` and `row.recent` count this task's dead letters, and `row.total` and `row.all_recent` those of all
-    # tasks. The statement reads only the newest `cap` + 1 dead letters of all tasks together. If it has found that many,
-    # any task may have more. It can have missed recent ones only if every dead letter that it has read was recent.
+    # The statement reads only the newest `cap` + 1 dead letters of all tasks together. If it has found that many, any
+    # task may have more. It can have missed recent ones only if every dead letter that it has read was recent.
     has_unread = row.total > cap
     has_unread_recent = row.all_recent > cap
     return DeadTask(

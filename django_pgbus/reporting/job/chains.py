@@ -78,7 +78,7 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
     """Return a later link's arguments as `(…, 42, user="ann")`, without its own secrets or those of the shown job."""
     if secrets is None:
         return MASK
-    arguments = links.masked_arguments(link, result=None)  # The previous link's result is not shown here.
+    arguments = links.masked_arguments(link, result=None)
     if arguments is None:  # Its task cannot be imported, or its arguments cannot be read.
         return MASK
 
