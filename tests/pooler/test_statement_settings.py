@@ -134,11 +134,11 @@ def test_a_direct_server_is_distinguished_from_a_pooler(own):
 )
 def test_a_pooler_is_detected_despite_other_clients(monkeypatch, ours, theirs, shared):
     lent = {"ours": iter(ours), "theirs": iter(theirs)}
-    monkeypatch.setattr(listen, "_backend", lambda session: next(lent[session]))
+    monkeypatch.setattr(listen, "_server_pid", lambda session: next(lent[session]))
     assert listen._is_transaction_pooled("ours", "theirs") is shared
 
 
 def test_a_pooler_that_alternates_two_sessions_is_detected(monkeypatch):
     turns = itertools.cycle("AB")
-    monkeypatch.setattr(listen, "_backend", lambda session: next(turns))
+    monkeypatch.setattr(listen, "_server_pid", lambda session: next(turns))
     assert listen._is_transaction_pooled("ours", "theirs")

@@ -73,7 +73,9 @@ client = Client()
 
 
 @pytest.fixture(autouse=True)
-def _client(pool):  # noqa: F811
+def _client(pool, monkeypatch):  # noqa: F811
+    # No exit follows `stop_waiting()` here, so nothing would close the connection of a thread for the rest of the run.
+    monkeypatch.setattr(thread_calls, "ThreadSensitiveContext", contextlib.nullcontext)
     client.__init__()
     yield
     client.messages.put(None)
