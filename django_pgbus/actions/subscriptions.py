@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
@@ -10,8 +10,10 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.conf import database
 from django_pgbus.events import subscriptions
-from django_pgbus.events.models import Subscription
 from django_pgbus.reporting import formatting
+
+if TYPE_CHECKING:
+    from django_pgbus.events.models import Subscription
 
 
 class Unbind(Action):
@@ -24,6 +26,8 @@ class Unbind(Action):
 
     def find(self, query: Data) -> Subscription | None:
         """Look up a query such as `handler=shop.handlers.mail&pattern=order.*`."""
+        from django_pgbus.events.models import Subscription  # This module must import before Django is set up.
+
         handler = query.get("handler", "")
         pattern = query.get("pattern", "")
         if "\x00" in handler + pattern:  # PostgreSQL rejects this character.

@@ -12,8 +12,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from django.apps import apps
 from django.db import OperationalError
-from django.db.models import F, Model
+from django.db.models import F, QuerySet
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import database
@@ -24,7 +25,6 @@ from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.timeouts import CANCELED
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import key_masking, keys, search
 from django_pgbus.reporting.filters import JobFilter
@@ -47,17 +47,17 @@ class Order:
     """An order in which an index can list the jobs of one table."""
 
     description: Text
-    model: type[Model]
+    model_name: str
     columns: tuple[Any, ...]
 
 
 DUE_FIRST: Final = _("Next due first.")
-BY_FAILURE: Final = Order(_("Latest failure first."), DeadLetter, ("-died_at", "-id"))
-BY_FINISH: Final = Order(_("Most recently finished first."), Archived, ("-finished_at", "-id"))
-BY_WAIT: Final = Order(_("Longest wait first."), BlockedExecution, ("parked_at", "id"))
+BY_FAILURE: Final = Order(_("Latest failure first."), "DeadLetter", ("-died_at", "-id"))
+BY_FINISH: Final = Order(_("Most recently finished first."), "Archived", ("-finished_at", "-id"))
+BY_WAIT: Final = Order(_("Longest wait first."), "BlockedExecution", ("parked_at", "id"))
 BY_TURN: Final = Order(
     _("In the order in which they get the key."),
-    BlockedExecution,
+    "BlockedExecution",
     (F("due_at").asc(nulls_first=True), "-priority", "id"),
 )
 # The searches that an index can serve: a state, followed by the names of all other filters in alphabetical order.
@@ -94,7 +94,7 @@ def ordered_ids(
     conditions = {name: getattr(filter, name) for name in names}
     if filter.key:
         conditions["waits_for__in"] = constraints.waits()  # The index on keys starts with this column.
-    rows = order.model._default_manager.using(database()).filter(**conditions).order_by(*order.columns)
+    rows = _rows_of(order.model_name).filter(**conditions).order_by(*order.columns)
     return OrderedIds(order.description, list(rows.values_list("pk", flat=True)[offset : offset + limit]))
 
 
@@ -140,7 +140,13 @@ def parked_key(text: str) -> str | None:
         return key
     if first_missing(key) is not None:  # No stored key has a character that the database's encoding lacks.
         return None
-    parked = BlockedExecution.objects.using(database()).filter(waits_for__in=constraints.waits(), key=key)
+    parked = _rows_of("BlockedExecution").filter(waits_for__in=constraints.waits(), key=key)
     # Only the arguments of its jobs tell whether the key contains a secret.
     masked_names = key_masking.names_of(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
     return None if keys.confirms_guess(text, masked_names.get(key, "")) else key
+
+
+def _rows_of(model_name: str) -> QuerySet[Any]:
+    """Look the model up only now, because this module must import before Django is set up."""
+    rows: QuerySet[Any] = apps.get_model("pgbus", model_name)._default_manager.using(database())
+    return rows
