@@ -71,6 +71,7 @@ PAGES = {
             result("tasks.task.PgbusTask", "enqueue using call"),
             Name("enqueue_many"),
             received("PgbusBackend", "enqueue enqueue_many get_result validate_task"),
+            Name("apps.PgbusConfig", constructor=False),
         ],
     ),
     "job-control": Page(
