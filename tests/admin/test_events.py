@@ -19,7 +19,7 @@ from django.urls import reverse
 
 from django_pgbus import publish
 from django_pgbus.admin.events import UNBIND
-from django_pgbus.admin.jobs.labels import SKIP_REASONS
+from django_pgbus.admin.jobs.labels import SKIP_REASON_BY_NOTE
 from django_pgbus.events import stats, stats_sql
 from django_pgbus.events.text_ids import id_from_text
 from django_pgbus.formats.document import with_external_id
@@ -452,7 +452,7 @@ def test_the_page_reads_the_rows_that_real_claims_write(admin_client: Client) ->
     ]
     assert [(str(row["reason"]), row["number"]) for row in context["skipped"]] == [("being handled", "1")]
     assert [(row["topic"], row["handled"]) for row in context["unhandled"]["rows"]] == [("nobody.hears", False)]
-    assert str(SKIP_REASONS["owned"]) in page(admin_client, Archived.objects.get(pk=second.id))
+    assert str(SKIP_REASON_BY_NOTE["owned"]) in page(admin_client, Archived.objects.get(pk=second.id))
     complete(running)
     (claim,) = shown(admin_client, q=running.task)["claims"]["rows"]
     assert claim["state"].startswith("completed ")

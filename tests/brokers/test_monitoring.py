@@ -257,7 +257,7 @@ def test_the_doctor_follows_a_message_that_the_target_never_reads(configure):
     assert problems() == [(Grade.WARN, EAST.name)]
     transport.advance(2 * DAY)
     assert problems() == [(Grade.WARN, EAST.name)]
-    assert doctor.REWIND in [found.remedy for found in doctor.check()]
+    assert doctor.REMEDY_FOR_DELETED in [found.remedy for found in doctor.check()]
 
 
 @pytest.mark.parametrize(("retention", "warns"), [(None, True), (31 * DAY, True), (7 * DAY, False)])

@@ -151,7 +151,7 @@ def test_a_restart_a_deleted_consumer_and_deleted_messages_of_others_raise_no_al
     send("bcd", to="west")
     run_inbox()
     server.request("$JS.API.STREAM.PURGE.pgbus")
-    assert doctor.REWIND not in [found.remedy for found in doctor.check()]
+    assert doctor.REMEDY_FOR_DELETED not in [found.remedy for found in doctor.check()]
     run_inbox()
     assert (stats.inboxes()[0].lost, stats.inboxes()[0].dropped, signals_logged(caplog)) == (False, 0, [])
 

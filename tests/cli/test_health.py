@@ -169,7 +169,7 @@ def test_a_uniqueness_key_can_be_stuck():
         message_id=RunningMessageFactory().pk, key="order-17", strategy="while_executing", created_at=long_ago
     )
     BlockedExecutionFactory(key="order-17", waits_for="key", parked_at=long_ago)
-    assert [(key.label, key.unique) for key in health.locks.stuck_keys()] == [("order-17", True)]
+    assert [(key.label, key.is_uniqueness_key) for key in health.locks.stuck_keys()] == [("order-17", True)]
     UniquenessKey.objects.update(created_at=rows.now())
     assert health.locks.stuck_keys() == []
 

@@ -106,7 +106,7 @@ def test_a_job_stores_and_logs_no_part_of_a_long_secret(caplog):
 @COMMITTED
 @pytest.mark.parametrize(("name", "kept"), [("LATIN1", "ü \\u20ac"), ("SQL_ASCII", "\\xfc \\u20ac")])
 def test_a_database_in_another_encoding_accepts_any_failure(name, kept, monkeypatch):
-    monkeypatch.setattr(values, "_by_alias", {})
+    monkeypatch.setattr(values, "_encoding_by_alias", {})
     database = f"test_{uuid.uuid4().hex}"
     execute(f"CREATE DATABASE {database} ENCODING '{name}' LOCALE 'C' TEMPLATE template0")
     try:

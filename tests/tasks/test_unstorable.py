@@ -41,7 +41,7 @@ def test_a_result_that_cannot_be_encoded_fails_the_job_once():
 
 
 def test_a_result_with_a_character_that_the_encoding_lacks_fails_the_job_once(monkeypatch):
-    monkeypatch.setitem(values._by_alias, "default", "LATIN1")
+    monkeypatch.setitem(values._encoding_by_alias, "default", "LATIN1")
     euro, umlaut = returns.enqueue("€"), returns.enqueue("ü")
     run_enqueued(include_delayed=True, raise_failures=False)
     assert_failed_once(euro)
