@@ -933,7 +933,10 @@ def patches() -> str:
         parts += [f"## {when.value}", _table(("Owner", "Attributes", "Group", "Reason"), rows)]
     objects = [(f"`{name}`", reason) for name, _, reason in ON_OBJECTS]
     parts += ["## On single objects", _table(("Attribute", "Reason"), objects)]
-    hooks = [(", ".join(f"`{name}`" for name in hook.modules.split()), hook.action, hook.if_library_changes) for hook in HOOKS]
+    hooks = [
+        (", ".join(f"`{name}`" for name in hook.modules.split()), hook.action, hook.if_library_changes)
+        for hook in HOOKS
+    ]
     parts += [HOOKS_INTRO, _table(("Module", "What it does", "If the library has changed"), hooks)]
     return "\n\n".join(parts)
 
