@@ -5,7 +5,7 @@ This folder knows one run, whichever thread or process it is in. `worker/` start
 
 Start with these, in this order:
 
-    job_run.py       the state of a run: what `Delivery`, `Call`, `JobRun` and `Scope` each hold
+    job_run.py       the state of a run: what `Delivery`, `Invocation`, `JobRun` and `Scope` each hold
     executor.py      the steps of a run: `Executor.prepare()`, then `Executor.run()`
     deciding.py      what follows a failure: a retry, a wait or a dead letter
     concluding.py    whether, when and in which context an ending is reported

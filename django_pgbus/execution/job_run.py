@@ -8,7 +8,7 @@ Four objects each hold a part of it. They are apart because they live for differ
                 requests to stop the run            is stored, even without a run     and receivers of signals
     Call        the function, its arguments and     from `Executor.prepare()` until   the `Runnable`, middleware's
                 middleware, and the unsent report   the run is reported               wrappers, and the reports
-    JobRun      the `Delivery`, the `Call`, and     from `Executor.prepare()` until   the executor, its pool, and
+    JobRun      the `Delivery`, the `Invocation`, and     from `Executor.prepare()` until   the executor, its pool, and
                 what decides the outcome            the pool has the outcome          `deciding.py`
     Scope       the threads, subprocesses and SQL   from its first use until the      the job's threads, and any
                 statements that the job started     job's pool has cleaned up         thread that stops the job
@@ -74,9 +74,9 @@ last two.
 Call (`runnable.py`)
 --------------------
 
-A `Call` can exist without a `JobRun`: `concluding.rebuild_call()` builds one to report a run that has crashed or is over.
-`runnable`, `args`, `kwargs`, `worker` and `result_or_event` are the function and its input. `began` is the time from which
-the run time is measured. Each step that must not count, such as an import, moves it forward.
+An `Invocation` can exist without a `JobRun`: `concluding.rebuild_invocation()` builds one to report a run that has crashed
+or is over. `runnable`, `args`, `kwargs`, `worker` and `result_or_event` are the function and its input. `began` is the time
+from which the run time is measured. Each step that must not count, such as an import, moves it forward.
 
     Field              Means                            Set by                        Read by
     started            errors are the function's own    the executor                  deciding.py, endings.py
@@ -128,7 +128,7 @@ from django.db import DatabaseError
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import outcomes, scope
 from django_pgbus.execution.outcomes import Outcome
-from django_pgbus.execution.runnable import Call, Runnable
+from django_pgbus.execution.runnable import Invocation, Runnable
 from django_pgbus.formats.document import has_chain, options_in
 from django_pgbus.jobs import end, hooks
 from django_pgbus.jobs.constraints import parse_or_empty
@@ -164,7 +164,7 @@ class JobRun:
 
     executor: Runner
     delivery: Delivery
-    call: Call
+    invocation: Invocation
     # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
     # repeat its effects.
     result_is_unstorable: bool = False
@@ -178,7 +178,7 @@ class JobRun:
     @classmethod
     def unprepared(cls, executor: Runner, delivery: Delivery) -> JobRun:
         """Return the run of a job whose function is not loaded yet, so that a pool can end a job that it cannot start."""
-        return cls(executor, delivery, Call(delivery, runnable=None, began=time.monotonic()))
+        return cls(executor, delivery, Invocation(delivery, runnable=None, began=time.monotonic()))
 
     def decide(self, outcome: Outcome) -> Outcome:
         """Record and return the run's outcome, so that a later error, for example in tracing, cannot repeat the job."""
@@ -188,8 +188,8 @@ class JobRun:
     @property
     def runnable(self) -> Runnable:
         """Return the task or handler. It must already be loaded."""
-        assert self.call.runnable is not None
-        return self.call.runnable
+        assert self.invocation.runnable is not None
+        return self.invocation.runnable
 
     @property
     def sender(self) -> type:
@@ -210,8 +210,8 @@ class JobRun:
     @property
     def max_attempts(self) -> int:
         """Return the job's limit on attempts, even if its function could not be imported."""
-        if self.call.runnable is not None:
-            return self.call.runnable.policy.max_attempts
+        if self.invocation.runnable is not None:
+            return self.invocation.runnable.policy.max_attempts
 
         # The task's own limit is unknown. Use the one that the job was enqueued with, if any, or else the default.
         return options_in(self.delivery.payload).max_attempts or get_settings().MAX_ATTEMPTS
@@ -229,8 +229,8 @@ class JobRun:
         If the value cannot be stored or passed to that link, raise InvalidPayload and prevent a retry.
         """
         # Keep the value only if middleware will get it in `on_outcome()`.
-        if self.call.observers:
-            self.call.value = value
+        if self.invocation.observers:
+            self.invocation.value = value
 
         # A circuit breaker counts the function's return as a success, even if the value turns out to be unstorable.
         has_rules = self.delivery.constraints and parse_or_empty(self.delivery.constraints).rules

@@ -5,8 +5,8 @@ A thread cannot be killed, so a job that ignores its timeout ends its whole proc
 jobs the grace period and then exits by itself (`worker/draining.py`). The supervisor kills one that cannot
 (`worker/supervisor/hard_timeouts.py`). In both cases the supervisor then calls `fail_timed_out()`.
 
-A `Call` holds a run's function and arguments. Its `defer_...()` methods queue the signals that tell how the run has ended,
-and `concluding.conclude_stored()` sends them.
+An `Invocation` holds a run's function and arguments. Its `defer_...()` methods queue the signals that tell how the run has
+ended, and `concluding.conclude_stored()` sends them.
 """
 
 from __future__ import annotations
@@ -49,22 +49,22 @@ def fail_timed_out(
         return None
 
     # The run's state is gone with its process, so build the call and its error from what the database has.
-    call = concluding.rebuild_call(job, worker, ran_for)
+    invocation = concluding.rebuild_invocation(job, worker, ran_for)
     cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
     was_forced = cancel_request is not None and cancel_request.interrupt_requested  # as by `force=True`
     error = timeout_error(ran_for, was_forced=was_forced)
-    call.error = error  # for the middleware's `on_outcome()`
+    invocation.error = error  # for the middleware's `on_outcome()`
 
     # The error was never raised, so it has no traceback. Store the job's last recorded stack, which shows where it hung.
     stack = stacks.read(id)
     traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
 
     failure = describe(error)
-    if call.runnable is not None:  # Add the error to the TaskResult that a backoff function and receivers get.
-        send_safely(call.runnable.record_failure, call, failure.path, failure.traceback)
+    if invocation.runnable is not None:  # Add the error to the TaskResult that a backoff function and receivers get.
+        send_safely(invocation.runnable.record_failure, invocation, failure.path, failure.traceback)
 
     outcome = deciding.after_worker_killed(
-        call, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
+        invocation, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
     )
 
     # `store` is the function of `jobs/end.py` that writes this kind of outcome. Its second argument is the present time,
@@ -74,17 +74,23 @@ def fail_timed_out(
     if id not in was_discarded_by_id:  # The claim has ended since it was read, so nothing was stored.
         return None
 
-    call.defer_timeout(endings.timed_out, sender=None, delivery=job, hard=True)
+    invocation.defer_timeout(endings.timed_out, sender=None, delivery=job, hard=True)
 
     # A job with a cancel request was archived as discarded, instead of being retried or dead-lettered.
     if was_discarded_by_id[id]:
-        call.defer_ending(endings.discarded, sender=None, delivery=job)
-        concluding.conclude_stored(call, Cancelled(delivery=job, ran_for=ran_for))
+        invocation.defer_ending(endings.discarded, sender=None, delivery=job)
+        concluding.conclude_stored(invocation, Cancelled(delivery=job, ran_for=ran_for))
         return None
 
     delay = outcome.delay if isinstance(outcome, Rescheduled) else None  # A dead letter has no retry.
-    call.defer_ending(
-        endings.failed, sender=None, call=call, error=error, failure=failure, delay=delay, reason=outcome.reason
+    invocation.defer_ending(
+        endings.failed,
+        sender=None,
+        invocation=invocation,
+        error=error,
+        failure=failure,
+        delay=delay,
+        reason=outcome.reason,
     )
-    concluding.conclude_stored(call, outcome)
+    concluding.conclude_stored(invocation, outcome)
     return outcome

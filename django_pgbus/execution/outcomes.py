@@ -11,9 +11,9 @@ later. `jobs/outcomes.py` defines the four that are stored:
 
 This module adds `Committed`, `Superseded` and `Requeued`, and the exceptions by which a run asks for a certain outcome.
 
-To *prepare a report* is to leave a function of `endings.py` in the call, with `Call.defer_ending()`. That function sends the
-signals, and `concluding.py` calls it once it knows that the outcome will be stored. `sender` is the sender of those signals.
-The `call` is the `Call` that holds the run's function and arguments, and the time at which it `began`.
+To *prepare a report* is to leave a function of `endings.py` in the call, with `Invocation.defer_ending()`. That function
+sends the signals, and `concluding.py` calls it once it knows that the outcome will be stored. `sender` is the sender of
+those signals. The `call` is the `Invocation` that holds the run's function and arguments, and the time at which it `began`.
 In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end.
 """
 
@@ -28,7 +28,7 @@ from typing import Any, Final
 from django_pgbus.exceptions import InvalidPayload, Snooze
 from django_pgbus.execution import aborting, endings
 from django_pgbus.execution.failures import FailureDescription, describe, path_of
-from django_pgbus.execution.runnable import Call
+from django_pgbus.execution.runnable import Invocation
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs.outcomes import (
     EXPECTED,
@@ -116,15 +116,15 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     return None
 
 
-def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None:
+def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Requeued | None:
     """Return an outcome if a lost lease, a cancel request or a shutdown stopped the run, otherwise None."""
-    stop = aborting.stop_of(call.delivery)
+    stop = aborting.stop_of(invocation.delivery)
     if stop is None:
         return None
 
     # A lost lease gives `Superseded`, a cancel request `Cancelled`, and a shutdown `Requeued`.
     outcome_class = _OUTCOME_OF_STOP[stop]
-    return outcome_class(delivery=call.delivery, ran_for=time.monotonic() - call.began)
+    return outcome_class(delivery=invocation.delivery, ran_for=time.monotonic() - invocation.began)
 
 
 class ErrorDetails(RunState):
@@ -146,7 +146,7 @@ def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker
 
 
 def outcome_of_failure(
-    call: Call,
+    invocation: Invocation,
     entry: dict[str, Any],
     delay: float | None,
     reason: str,
@@ -161,8 +161,8 @@ def outcome_of_failure(
     `entry` is the error to store. `retry` is given if a Celery task has retried itself, and has the job's next payload.
     `is_excused` says that a feature has granted an uncounted retry.
     """
-    delivery = call.delivery
-    ran_for = ended - call.began
+    delivery = invocation.delivery
+    ran_for = ended - invocation.began
     if delay is not None:
         return Rescheduled(
             delivery=delivery,
@@ -177,7 +177,7 @@ def outcome_of_failure(
 
     # Say a Celery task's worker died in attempt 1, and the task must not run again. This claim was counted as
     # attempt 2 but has run nothing, so the error belongs to attempt 1, and `not_run` undoes the count.
-    not_run = call.ends_lost_attempt
+    not_run = invocation.ends_lost_attempt
     if not_run:
         entry = entry | {"attempt": delivery.attempts - 1}
     return DeadLettered(
@@ -215,15 +215,15 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
 # interrupted.
 
 
-def expires_within(call: Call, delay: float) -> bool:
+def expires_within(invocation: Invocation, delay: float) -> bool:
     """Return whether the job's deadline, from its `expires` option, has passed or will have passed in `delay` seconds."""
-    remaining = seconds_left(call)
+    remaining = seconds_left(invocation)
     return remaining is not None and delay >= remaining
 
 
-def seconds_left(call: Call) -> float | None:
+def seconds_left(invocation: Invocation) -> float | None:
     """Return the seconds until the job's deadline, zero or less if it has passed, or None if the job has none."""
-    delivery = call.delivery
+    delivery = invocation.delivery
     deadline = options_in(delivery.payload).deadline(delivery.enqueued_at)
     if deadline is None:
         return None
@@ -235,13 +235,13 @@ def seconds_left(call: Call) -> float | None:
     # The deadline is a time on the database's clock, from which this machine's clock may differ. So start from the
     # database's time of the claim, and use this machine's clock only to measure how long ago the claim was sent.
     # That moment is `held_since`. min() keeps the result from being shorter than the run itself.
-    elapsed = time.monotonic() - min(call.began, delivery.held_since)
+    elapsed = time.monotonic() - min(invocation.began, delivery.held_since)
     database_now = delivery.claimed_at / 1e6 + elapsed  # `claimed_at` is in microseconds.
     return deadline - database_now
 
 
 def expire(
-    sender: type, call: Call, failure: FailureDescription | None = None, entry: dict[str, Any] | None = None
+    sender: type, invocation: Invocation, failure: FailureDescription | None = None, entry: dict[str, Any] | None = None
 ) -> DeadLettered:
     """
     Prepare the report of an expired job, and return the outcome that archives it.
@@ -250,12 +250,12 @@ def expire(
     them, the job has expired before a run or during a snooze, and no attempt is counted.
     """
     ended = time.monotonic()
-    call.defer_ending(endings.expired, sender, call, failure)
+    invocation.defer_ending(endings.expired, sender, invocation, failure)
     return DeadLettered(
-        delivery=call.delivery,
+        delivery=invocation.delivery,
         reason=EXPIRED,
         error=None if entry is None else json.dumps(entry),
-        ran_for=ended - call.began,
+        ran_for=ended - invocation.began,
         ended=ended,
         not_run=entry is None,
     )
@@ -300,39 +300,43 @@ class Restarting(Suspension):
         self.successor = successor
 
 
-def restarted(call: Call, successor: NewJob) -> Success:
+def restarted(invocation: Invocation, successor: NewJob) -> Success:
     """Return the outcome of a workflow that has called restart(), and prepare its report."""
     ended = time.monotonic()
     result = {"restarted_as": str(successor.id)}
 
     # The transaction that stores the success also enqueues `next_link`, as it does for the next task of a chain.
-    call.delivery.next_link = successor
-    call.defer_ending(endings.succeeded, call, result)
-    return Success(delivery=call.delivery, result=json.dumps(result), ran_for=ended - call.began, ended=ended)
+    invocation.delivery.next_link = successor
+    invocation.defer_ending(endings.succeeded, invocation, result)
+    return Success(
+        delivery=invocation.delivery, result=json.dumps(result), ran_for=ended - invocation.began, ended=ended
+    )
 
 
-def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
+def snoozed(
+    sender: type, invocation: Invocation, seconds: float, wait: AwaitedStep | None = None
+) -> Rescheduled | DeadLettered:
     """
     Return the outcome of a run that asked to continue after `seconds`, and prepare its report.
 
     `wait` is given for a workflow that waits at a step. A job that could not continue before its deadline expires instead.
     """
-    until_deadline = seconds_left(call)  # None if the job has no deadline
+    until_deadline = seconds_left(invocation)  # None if the job has no deadline
     if until_deadline is not None and seconds >= until_deadline:
         if until_deadline <= 0 or not _may_be_woken_by_message(wait):
-            return expire(sender, call)
+            return expire(sender, invocation)
         # Say a workflow waits up to a day for a message, and expires in an hour. The message may still come in time, so
         # the job waits for that hour, and expires only then.
         seconds = until_deadline
 
     ended = time.monotonic()
-    call.defer_ending(endings.snoozed, sender, call.delivery, seconds)
+    invocation.defer_ending(endings.snoozed, sender, invocation.delivery, seconds)
     return Rescheduled(
-        delivery=call.delivery,
+        delivery=invocation.delivery,
         delay=seconds,
         reason="snoozed",
         error=None,
-        ran_for=ended - call.began,
+        ran_for=ended - invocation.began,
         ended=ended,
         wait=wait,
     )

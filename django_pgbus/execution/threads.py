@@ -37,7 +37,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus import patches
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import scope
-from django_pgbus.queues.message import Delivery, Token, current_job, handler_job
+from django_pgbus.queues.message import Delivery, DeliveryIdentity, current_job, handler_job, identity_of
 
 # A child of the process pool has its main thread, and one that answers the worker process's checks.
 _OWN_THREADS_OF_CHILD: Final = 2
@@ -146,7 +146,7 @@ _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 
 # The identity (`Delivery.token`) of the delivery that ended most recently, which does not keep the job alive.
 # `calling_job()` reads it to tell whether a daemon thread may have moved on to another job.
-_last_ended: Final[deque[Token]] = deque(maxlen=1)
+_last_ended: Final[deque[DeliveryIdentity]] = deque(maxlen=1)
 
 # Takes a scope, an executor and a call, and returns the call that the executor runs. Only a worker has scopes and sets this.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
@@ -180,7 +180,7 @@ def move_to_task(job: Delivery) -> None:
 def job_ended(job: Delivery) -> None:
     """Record that the run of `job` has ended, and forget what was kept for it."""
     # Remember this delivery's identity, so that the job's daemon threads work for it until another job starts.
-    _last_ended.append(job.token)
+    _last_ended.append(identity_of(job))
 
     _running_jobs.pop(job, None)
     _threads_and_futures.pop(job, None)
@@ -262,8 +262,8 @@ def calling_job() -> Delivery | None:
     if origin.in_daemon and job not in _running_jobs:
         # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those
         # has started, the thread must not see the first job's cancellation any more. The later job is either
-        # running, or has ended and replaced this delivery's identity (`job.token`) in `_last_ended`.
-        another_job_has_started = bool(_running_jobs) or job.token not in list(_last_ended)
+        # running, or has ended and replaced this delivery's identity (`identity_of(job)`) in `_last_ended`.
+        another_job_has_started = bool(_running_jobs) or identity_of(job) not in list(_last_ended)
         if another_job_has_started:
             return None
     return job

@@ -5,7 +5,7 @@ When a job is enqueued, each middleware may capture a *context*, such as the act
 In the worker, the middleware's `wrap()` or `awrap()` returns a context manager that restores it. A *layer* is a middleware
 together with its stored context, and an *observer* is a layer whose middleware defines `on_outcome()`.
 
-A `call` is the `Call` that holds one run's arguments, and its `runnable` is the task or handler.
+A `call` is the `Invocation` that holds one run's arguments, and its `runnable` is the task or handler.
 
 A sync job is wrapped by `run_inside()`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
@@ -40,7 +40,7 @@ from django_pgbus.conf import database
 from django_pgbus.execution.failures import describe
 from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.reporting import masked
-from django_pgbus.execution.runnable import Call, Runnable, has_middleware, kind_of
+from django_pgbus.execution.runnable import Invocation, Runnable, has_middleware, kind_of
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import context_in
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
@@ -53,13 +53,13 @@ T = TypeVar("T")
 Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, outermost first
 
 
-def attach(call: Call, runnable: Runnable) -> None:
+def attach(invocation: Invocation, runnable: Runnable) -> None:
     """Prepare `call` to run inside the middleware. Raises if a middleware or the stored context cannot be loaded."""
-    context_by_name = context_in(call.delivery.payload)
+    context_by_name = context_in(invocation.delivery.payload)
     layers = [(middleware, context_by_name.get(name)) for name, middleware in installed().items()]
 
     # An observer is a middleware whose class overrides `on_outcome()`.
-    call.observers = [
+    invocation.observers = [
         (middleware, context)
         for middleware, context in layers
         if type(middleware).on_outcome is not Middleware.on_outcome
@@ -69,22 +69,22 @@ def attach(call: Call, runnable: Runnable) -> None:
         # Replace the function with one that enters the middleware first.
         # The call refers to the new function, which refers to the call. A weak proxy avoids that cycle, which would keep
         # the job's arguments in memory until the next garbage collection.
-        call.runnable = _wrapped_async(runnable, layers, job_of(call), weakref.proxy(call))
+        invocation.runnable = _wrapped_async(runnable, layers, job_of(invocation), weakref.proxy(invocation))
     else:
-        call.layers = layers  # The executor then calls `run_inside()`.
+        invocation.layers = layers  # The executor then calls `run_inside()`.
 
 
-def job_of(call: Call) -> JobInfo:
+def job_of(invocation: Invocation) -> JobInfo:
     """Return the public description of a call whose arguments have been decoded. It is built once, and kept in `info`."""
-    delivery = call.delivery
+    delivery = invocation.delivery
     job: JobInfo = delivery.info or JobInfo(
         id=delivery.id,
         kind="task" if delivery.topic is None else "handler",
         path=delivery.task,
         queue=delivery.queue,
         attempt=delivery.attempts,
-        args=call.args,
-        kwargs=call.kwargs,
+        args=invocation.args,
+        kwargs=invocation.kwargs,
     )
     delivery.info = job
     return job
@@ -99,46 +99,46 @@ def applies_to(delivery: Delivery) -> bool:
 
 
 @contextmanager
-def context_of(call: Call) -> Iterator[None]:
+def context_of(invocation: Invocation) -> Iterator[None]:
     """
     Run a backoff function or a report in the job's context. `acontext_of()` is the twin for the event loop.
 
     The run has ended by then, so nothing is raised from here: errors of the middleware and of the block are only logged.
     """
-    with _logging_errors(call), ExitStack() as entered:
+    with _logging_errors(invocation), ExitStack() as entered:
         # The inner handler lets the block run even if a middleware cannot be entered.
-        with _logging_errors(call):
-            for middleware, context in _layers_to_enter_again(call):
-                entered.enter_context(middleware.wrap(context, job_of(call)))
+        with _logging_errors(invocation):
+            for middleware, context in _layers_to_enter_again(invocation):
+                entered.enter_context(middleware.wrap(context, job_of(invocation)))
         yield
 
 
 @asynccontextmanager
-async def acontext_of(call: Call) -> AsyncIterator[None]:
+async def acontext_of(invocation: Invocation) -> AsyncIterator[None]:
     """
     Run the report of an async job's success in the job's context, and only log the errors of the middleware and the block.
 
     This is the twin of `context_of()`. It calls `awrap()` instead of `wrap()`, because it runs in the event loop.
     """
-    with _logging_errors(call):
+    with _logging_errors(invocation):
         async with AsyncExitStack() as entered:
             # The inner handler lets the block run even if a middleware cannot be entered.
-            with _logging_errors(call):
-                for middleware, context in _layers_to_enter_again(call):
-                    await entered.enter_async_context(middleware.awrap(context, job_of(call)))
+            with _logging_errors(invocation):
+                for middleware, context in _layers_to_enter_again(invocation):
+                    await entered.enter_async_context(middleware.awrap(context, job_of(invocation)))
             yield
 
 
-def _layers_to_enter_again(call: Call) -> Layers:
+def _layers_to_enter_again(invocation: Invocation) -> Layers:
     """Return the middleware that has captured a context. The rest, such as a timer, is entered only once for a run."""
     # The run sets this flag before it enters the middleware, and clears it afterwards. So it is still set if a middleware
     # has raised or hung then, which it would probably do again.
-    if call.is_entering:
+    if invocation.is_entering:
         return ()
-    if not applies_to(call.delivery):
+    if not applies_to(invocation.delivery):
         return ()
 
-    context_by_name = context_in(call.delivery.payload)
+    context_by_name = context_in(invocation.delivery.payload)
     return [
         (middleware, context_by_name[name])
         for name, middleware in installed().items()
@@ -147,42 +147,42 @@ def _layers_to_enter_again(call: Call) -> Layers:
 
 
 @contextmanager
-def _logging_errors(call: Call) -> Iterator[None]:
+def _logging_errors(invocation: Invocation) -> Iterator[None]:
     """Log and suppress whatever the block raises. After a run has ended, middleware cannot change its outcome."""
     try:
         yield
     except asyncio.CancelledError:
         pass  # The run has ended, so there is nothing left to cancel.
     except BaseException as error:
-        report_error(f"middleware of {call.delivery.task}", masked(error, call.delivery))
+        report_error(f"middleware of {invocation.delivery.task}", masked(error, invocation.delivery))
 
 
-def send_outcome(call: Call, outcome: Outcome) -> None:
+def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
     """Call `on_outcome()` of the middleware, innermost first. An error is logged, and does not change the outcome."""
-    job_outcome = _public_outcome(call, outcome)
-    call.error = None  # The error's traceback refers to the call, so keeping it would make a reference cycle.
+    job_outcome = _public_outcome(invocation, outcome)
+    invocation.error = None  # The error's traceback refers to the call, so keeping it would make a reference cycle.
 
     # Take the observers from the call, so that each is told only once.
-    observers = call.observers
-    call.observers = ()
+    observers = invocation.observers
+    invocation.observers = ()
     for middleware, context in reversed(observers):
-        with _logging_errors(call):
-            middleware.on_outcome(context, job_of(call), job_outcome)
+        with _logging_errors(invocation):
+            middleware.on_outcome(context, job_of(invocation), job_outcome)
 
 
-def _public_outcome(call: Call, outcome: Outcome) -> JobOutcome:
+def _public_outcome(invocation: Invocation, outcome: Outcome) -> JobOutcome:
     """Translate the worker's outcome into the `JobOutcome` that `on_outcome()` receives."""
     match outcome:
         case Success() | Committed():
-            return JobOutcome(state="succeeded", return_value=call.value)
+            return JobOutcome(state="succeeded", return_value=invocation.value)
         case Cancelled():
-            return JobOutcome(state="cancelled", error=call.error)
+            return JobOutcome(state="cancelled", error=invocation.error)
         case Rescheduled(reason="snoozed"):  # This includes a failure that uses no attempt.
             return JobOutcome(state="snoozed", delay=outcome.delay)
         case Rescheduled():
-            return JobOutcome(state="retrying", error=call.error, delay=outcome.delay)
+            return JobOutcome(state="retrying", error=invocation.error, delay=outcome.delay)
         case DeadLettered():
-            return JobOutcome(state="expired" if outcome.reason == EXPIRED else "failed", error=call.error)
+            return JobOutcome(state="expired" if outcome.reason == EXPIRED else "failed", error=invocation.error)
 
     # The job has lost its lease, or is requeued.
     return JobOutcome(state="interrupted")
@@ -191,14 +191,16 @@ def _public_outcome(call: Call, outcome: Outcome) -> JobOutcome:
 # --- sync jobs ------------------------------------------------------------------------------------
 
 
-def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_armed: Callable[[], None]) -> T:
+def run_inside(
+    invocation: Invocation, attempt: Callable[[], T], watch: TimeoutWatch, on_armed: Callable[[], None]
+) -> T:
     """
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
     `watch` enforces the job's time limits, and `on_armed` tells the worker that a new limit has been set.
     `_wrapped_async()` is the twin for async jobs.
     """
-    runnable = call.runnable
+    runnable = invocation.runnable
     assert runnable is not None
     timeout = runnable.policy.timeout
     result = None  # This stays None unless `attempt` returns.
@@ -208,29 +210,31 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
         with ExitStack() as hard_limit, ExitStack() as entered:
             try:
                 if timeout is None:
-                    _enter(call, runnable, entered)
+                    _enter(invocation, runnable, entered)
                 else:
-                    _enter_within_timeout(call, timeout, partial(_enter, call, runnable, entered), watch, on_armed)
+                    _enter_within_timeout(
+                        invocation, timeout, partial(_enter, invocation, runnable, entered), watch, on_armed
+                    )
                 result = attempt()
             finally:
                 # Interrupting a middleware's exit could leave the job's context behind in this thread. So the exit is
                 # subject only to the later hard limit, at which the process is ended.
-                hard_limit.enter_context(watch.awaiting(call.delivery, timeout, on_armed))
+                hard_limit.enter_context(watch.awaiting(invocation.delivery, timeout, on_armed))
     except BaseException as error:
         # Say a transactional job has committed its work and its success, and a middleware then raises on exit. The job
         # cannot fail any more, so the error is only logged.
         if not isinstance(result, Committed):
             raise
-        report_error(f"middleware of {call.delivery.task}", describe(error, scrub=call.scrub).exc_info)
+        report_error(f"middleware of {invocation.delivery.task}", describe(error, scrub=invocation.scrub).exc_info)
     return result
 
 
 def _enter_within_timeout(
-    call: Call, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
+    invocation: Invocation, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
 ) -> None:
     """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
     try:
-        watch.arm(call.delivery, timeout)  # Until disarm(), the watch may raise an exception in this thread.
+        watch.arm(invocation.delivery, timeout)  # Until disarm(), the watch may raise an exception in this thread.
         on_armed()  # Wake the thread that enforces the limits, so that it learns of this one.
         enter()
     finally:
@@ -241,12 +245,12 @@ def _enter_within_timeout(
             raise
 
     # The executor subtracts this from the timeout of the function.
-    call.entered_in = time.monotonic() - call.began
+    invocation.entered_in = time.monotonic() - invocation.began
 
 
-def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
+def _enter(invocation: Invocation, runnable: Runnable, entered: ExitStack) -> None:
     """Enter each middleware of a sync job, outermost first, and push its exit onto `entered`."""
-    job = job_of(call)
+    job = job_of(invocation)
 
     # The worker relies on the commits of a transactional job or a Celery task. Inside a middleware's transaction, their
     # writes could still be rolled back. So count the open atomic() blocks, to notice a middleware that adds one.
@@ -254,8 +258,8 @@ def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
     atomic_blocks_before = depth(connections[database()]) if must_commit_itself else None
 
     # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
-    call.is_entering = True
-    for middleware, context in call.layers:
+    invocation.is_entering = True
+    for middleware, context in invocation.layers:
         manager = middleware.wrap(context, job)
         if not isinstance(manager, AbstractContextManager):
             raise _not_a_manager(middleware, "wrap", manager, "contextmanager")
@@ -269,7 +273,7 @@ def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
                 f"{type(middleware).__qualname__}.wrap() opened a transaction around the job {job.path}, which must "
                 f"commit its own writes. Do not use atomic() on the database {database()!r} there."
             )
-    call.is_entering = False
+    invocation.is_entering = False
 
 
 def _exit_without_suppressing(manager: AbstractContextManager[Any], *exc_info: Any) -> None:
@@ -288,7 +292,7 @@ def _not_a_manager(middleware: Middleware, method: str, returned: object, decora
 # --- async jobs -----------------------------------------------------------------------------------
 
 
-def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, call: Call) -> Runnable:
+def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation: Invocation) -> Runnable:
     """
     Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware.
 
@@ -299,7 +303,7 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, call: Call)
     async def func(*args: Any, **kwargs: Any) -> Any:
         async with AsyncExitStack() as entered:
             # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
-            call.is_entering = True
+            invocation.is_entering = True
             for middleware, context in layers:
                 manager = middleware.awrap(context, job)
                 if not isinstance(manager, AbstractAsyncContextManager):
@@ -308,7 +312,7 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, call: Call)
                 # `enter_async_context()` would let the middleware suppress the job's exception, so enter it by hand.
                 await manager.__aenter__()
                 entered.push_async_exit(partial(_aexit_without_suppressing, manager))
-            call.is_entering = False
+            invocation.is_entering = False
 
             return await runnable.func(*args, **kwargs)
 

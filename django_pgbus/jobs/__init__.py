@@ -8,6 +8,7 @@ A transition is one transaction unless its docstring states otherwise. Inside th
 transaction. The `Locks:` line of a docstring lists the tables in which the function locks rows, in the order that
 `postgres/locks.py` prescribes; "(skipping)" means SKIP LOCKED.
 
-A delivery is one claim of a job. Its identity is a `Token`: the job's id, the delivery number and the claim time. If the
-job has been requeued or claimed again since then, a transition leaves that job unchanged and omits it from its result.
+A delivery is one claim of a job. Its identity is a `DeliveryIdentity`: the job's id, the delivery number and the claim
+time. If the job has been requeued or claimed again since then, a transition leaves that job unchanged and omits it from its
+result.
 """

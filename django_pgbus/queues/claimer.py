@@ -35,7 +35,7 @@ from uuid import UUID
 
 from django_pgbus.postgres.values import from_microseconds, numbers, texts
 from django_pgbus.queues import claim_sql, poll_rows
-from django_pgbus.queues.message import Delivery, Level, Token
+from django_pgbus.queues.message import Delivery, DeliveryIdentity, Level
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, READY, PollRows, SeenJob, Snapshot
 
 # Claims scan only above a position called the floor. The floor moves up to a claimed job only after this delay, because a
@@ -258,7 +258,7 @@ class Claimer:
         """Return the floors of the only pool. `pool` matters only to a `SplitClaimer`."""
         return self.floors
 
-    def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
+    def requeue_lost(self, requeue: Callable[[list[DeliveryIdentity]], object]) -> None:
         """
         Do nothing. If the database's reply to a claim is lost, the claimed jobs run once their leases have expired.
 

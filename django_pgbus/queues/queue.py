@@ -11,7 +11,7 @@ from uuid import UUID
 
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.queues import insert_sql, lease_sql, operation_sql
-from django_pgbus.queues.message import Token
+from django_pgbus.queues.message import DeliveryIdentity
 
 MAX_NAME_LENGTH: Final = 200
 MAX_PAUSED_BY_LENGTH: Final = 200  # the size of the column that says who paused a queue
@@ -55,7 +55,7 @@ def _name_problem(name: str) -> str | None:
     return None
 
 
-def held_by(worker: UUID) -> list[Token]:
+def held_by(worker: UUID) -> list[DeliveryIdentity]:
     """
     Return (id, delivery number, claim time) for each job that a worker process has leased.
 

@@ -1,7 +1,7 @@
 """
 State that a module keeps about a claimed job, and how it crosses to and from a child of the process pool.
 
-`Delivery` is public, and gets no new fields. If only the executor and the `Runnable` need a value, put it on `Call`
+`Delivery` is public, and gets no new fields. If only the executor and the `Runnable` need a value, put it on `Invocation`
 (`execution/runnable.py`). Otherwise declare a `RunState` in the module that uses it:
 
     class Uploads(RunState):

@@ -15,7 +15,7 @@ from datetime import datetime
 from typing import Final
 
 from django_pgbus.queues import lease_sql
-from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.queues.message import Delivery, identity_arrays
 from django_pgbus.queues.run_state import LOCAL, RunState
 
 # The exception class that the error history names for a job that was cancelled by force.
@@ -71,8 +71,8 @@ def store(frames_by_job: Mapping[Delivery, Sequence[Frame]], worker: str) -> Non
         return
 
     documents = [_as_json(frames_by_job[job]) for job in changed_jobs]
-    # `token_arrays()` gives each delivery's identity, so that a job that was claimed again does not get these frames.
-    written_ids = {id for (id,) in lease_sql.STORE_STACKS.tuples(**token_arrays(changed_jobs), frames=documents)}
+    # The statement compares identities, so that a job that was claimed again does not get these frames.
+    written_ids = {id for (id,) in lease_sql.STORE_STACKS.tuples(**identity_arrays(changed_jobs), frames=documents)}
 
     # The statement skips a job whose row is locked. Remember only what it has written, so that the next call tries again.
     for job in changed_jobs:

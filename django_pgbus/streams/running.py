@@ -4,7 +4,7 @@ Run the job of a stream entry that was routed into a queue, by calling the handl
 A group with `route_to` makes one job of each entry. The job's task is the handler's path, its topic is the group's name
 (STREAM/GROUP), and its payload contains the entry. The engine loads the handler through `LOADERS`, and then runs the job
 like any other. In this module, a `Consumer` is one `@consume` declaration: a group, its handler and its options.
-A `Call` is the engine's record of one run of a job, and its `delivery` is the claimed job.
+An `Invocation` is the engine's record of one run of a job, and its `delivery` is the claimed job.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import inspect
 from dataclasses import replace
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.execution.runnable import Call, Runnable
+from django_pgbus.execution.runnable import Invocation, Runnable
 from django_pgbus.formats import payload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.needs import Need
@@ -70,18 +70,18 @@ class RunnableEntry(Runnable):
         """
         return self._by_topic.get(topic, self)
 
-    def open(self, call: Call, worker: str) -> None:
+    def open(self, invocation: Invocation, worker: str) -> None:
         """Decode the stream entry stored in the job, and make it the handler's argument."""
         # That field holds what the run is about: a task's result, an event, or here the entry.
-        call.result_or_event = entry_in(call.delivery)
+        invocation.result_or_event = entry_in(invocation.delivery)
         if self._takes_list:  # The group has been given a `batch_size` since it routed this entry.
-            call.args = ([call.result_or_event],)
+            invocation.args = ([invocation.result_or_event],)
         else:
-            call.args = (call.result_or_event,)
+            invocation.args = (invocation.result_or_event,)
 
-    def missing_code(self, call: Call, error: BaseException | None) -> Need | None:
+    def missing_code(self, invocation: Invocation, error: BaseException | None) -> Need | None:
         """Return the job's group if this code lacks it, because another release may have the options that apply."""
-        topic = call.delivery.topic
+        topic = invocation.delivery.topic
 
         # `for_topic()` has returned another group's variant only if this code does not declare the job's group.
         if not topic or topic == self._group_name:
@@ -91,13 +91,13 @@ class RunnableEntry(Runnable):
         # worker of that release. But if no release declares the group, it runs here, with another group's options.
         return Need("group", topic, only_if_declared=True)
 
-    def scrubbed(self, text: str, call: Call) -> str:
+    def scrubbed(self, text: str, invocation: Invocation) -> str:
         """Return `text` with the entry's sensitive values masked."""
-        is_decoded = call.result_or_event is not None  # `open()` has stored the entry there, unless it failed.
+        is_decoded = invocation.result_or_event is not None  # `open()` has stored the entry there, unless it failed.
         if not is_decoded or not self.policy.sensitive:
             return text
 
-        stored = entry_in(call.delivery).payload  # Decode again: the handler may have modified the payload.
+        stored = entry_in(invocation.delivery).payload  # Decode again: the handler may have modified the payload.
         return without(text, secrets_in(stored, self.policy.sensitive))
 
 

@@ -17,7 +17,7 @@ from django.db import transaction
 from django_pgbus.conf import database
 from django_pgbus.execution import backoff
 from django_pgbus.execution.outcomes import UncountedStepRetry
-from django_pgbus.execution.runnable import Call, load
+from django_pgbus.execution.runnable import Invocation, load
 from django_pgbus.jobs import hooks
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.workflows.outages import with_reconnects
@@ -65,10 +65,12 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
     runnable = load(run.delivery)
     if not runnable.policy.retries(error):
         return None
-    call = Call(replace(run.delivery, attempts=failures), runnable, time.monotonic())
-    runnable.open(call, "")
-    subject = runnable.result_or_event_of(call)
-    return backoff.delay(runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=call.scrub)
+    invocation = Invocation(replace(run.delivery, attempts=failures), runnable, time.monotonic())
+    runnable.open(invocation, "")
+    subject = runnable.result_or_event_of(invocation)
+    return backoff.delay(
+        runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=invocation.scrub
+    )
 
 
 def _row_name(name: str) -> str:

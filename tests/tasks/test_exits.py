@@ -221,7 +221,7 @@ def test_an_exception_that_exits_when_it_is_described_is_a_failed_attempt():
 )
 def test_a_failure_that_cannot_be_described_is_a_plain_failed_attempt(attempts, expected, announced):
     run = prepared("login", attempts, ["hunter2"])
-    run.call.args = [Secret("hunter2")]
+    run.invocation.args = [Secret("hunter2")]
     outcome = run.sync()
     assert type(outcome) is expected
     assert json.loads(outcome.error)["exception"] == "builtins.ValueError"

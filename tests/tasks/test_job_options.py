@@ -32,7 +32,7 @@ from django_pgbus.compat import InvalidTask
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.execution import killed, outcomes
-from django_pgbus.execution.runnable import Call
+from django_pgbus.execution.runnable import Invocation
 from django_pgbus.formats import document as job_options
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
@@ -152,7 +152,7 @@ def test_using_validates_its_options(options):
 
 @fails_if(
     without_code(
-        "not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0)",
+        "not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(invocation, 0.0)",
         "False",
         fault="a job runs after it has expired",
     )
@@ -173,7 +173,7 @@ def test_a_lease_renewal_does_not_hide_the_time_that_a_claimed_job_waited_for_a_
     delivery.confirmed_at -= 61  # as if the claim had been sent 61 seconds ago
     for _ in range(2):
         leases.renew(holding(delivery), LEASE)
-    assert outcomes.expires_within(Call(delivery, None, time.monotonic()), 0.0)
+    assert outcomes.expires_within(Invocation(delivery, None, time.monotonic()), 0.0)
 
 
 def test_a_retry_past_the_deadline_does_not_run_and_fails_the_batch():

@@ -13,7 +13,7 @@ from celery.backends.base import DisabledBackend
 from django_pgbus.contrib.celery import payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.execution.runnable import Call, RunnableTask
+from django_pgbus.execution.runnable import Invocation, RunnableTask
 from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode_result
 from django_pgbus.jobs import constraints, operations
@@ -27,12 +27,14 @@ from django_pgbus.tasks.results import history
 class RunnableConvertedTask(RunnableTask):
     """Runs a native task for a Celery message."""
 
-    def open(self, call: Call, worker: str) -> None:
+    def open(self, invocation: Invocation, worker: str) -> None:
         """Decode the message, and add what `enqueue()` would have stored with the job."""
-        job, app = call.delivery, celery_app()
+        job, app = invocation.delivery, celery_app()
         sent = payloads.decode(job.payload, app.conf.accept_content)
-        is_first = worker and call.worker is None  # The arguments are also decoded for masking, and after a rollback.
-        call.args, call.kwargs, call.worker = sent.args, sent.kwargs, worker
+        is_first = (
+            worker and invocation.worker is None
+        )  # The arguments are also decoded for masking, and after a rollback.
+        invocation.args, invocation.kwargs, invocation.worker = sent.args, sent.kwargs, worker
         if not is_first:
             return
         # The transaction that ends the job copies its arguments for `on_failure`, and must not unpickle them.
@@ -45,8 +47,8 @@ class RunnableConvertedTask(RunnableTask):
         is_ignored = sent.headers.get("ignore_result") or app.conf.task_ignore_result
         job.reports_success = any(sent.embed.values()) or not (is_ignored or isinstance(app.backend, DisabledBackend))
         if limits := [limit for limit in (*(sent.headers.get("timelimit") or ()), self.policy.timeout) if limit]:
-            call.runnable = copy.copy(self)
-            call.runnable.policy = replace(self.policy, timeout=min(limits))
+            invocation.runnable = copy.copy(self)
+            invocation.runnable.policy = replace(self.policy, timeout=min(limits))
         is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts  # A redrive removes the deadline.
         if not is_redriven and document.options_in(job.payload).expires is None:
             options = document.to_store(self.task, payloads.time_in(sent.headers, "eta"))

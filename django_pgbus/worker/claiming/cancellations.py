@@ -14,7 +14,7 @@ from typing import Final
 
 from django_pgbus.queues import operation_sql
 from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, identity_of
 
 # The interval between polls for cancel requests. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
@@ -53,10 +53,12 @@ class Cancellations:
         self.notified = False
         self._next_poll_at = now + POLL_SECONDS
 
-        # `job.token` is the delivery's identity: (job id, delivery number, claim time). `held_since` is when it was
+        # `identity_of(job)` is the delivery's identity: (job id, delivery number, claim time). `held_since` is when it was
         # claimed.
         jobs_by_claim = {
-            job.token: job for job in self._held.all() if job.held_since < claimed_before and _may_need_stopping(job)
+            identity_of(job): job
+            for job in self._held.all()
+            if job.held_since < claimed_before and _may_need_stopping(job)
         }
         if not jobs_by_claim:
             return

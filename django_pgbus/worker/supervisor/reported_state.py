@@ -33,7 +33,7 @@ class HeldJob(NamedTuple):
     suspect: bool  # the job was running during an earlier crash
     # Whether the scoreboard lists the job as running. None if the scoreboard is not reliable.
     running: bool | None = None
-    claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `Token`
+    claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `DeliveryIdentity`
     # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
     # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark, which records in
     # advance that a Celery task has started.
