@@ -30,13 +30,17 @@ def lint(folder: Path) -> tuple[int, str]:
 def test_imports_point_downward():
     code, report = lint(ROOT)
     assert code == 0, report
-    assert "3 kept, 0 broken" in report
+    assert "4 kept, 0 broken" in report
 
 
 def test_the_contracts_list_every_feature():
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
     (engine,) = (contract for contract in contracts if contract["id"] == "engine")
     assert engine["forbidden_modules"] == [f"django_pgbus.{feature}" for feature in FEATURES]
+
+    (worker,) = (contract for contract in contracts if contract["id"] == "worker")
+    optional_features = set(FEATURES) - {"limits", "events", "streams"}
+    assert {f"django_pgbus.{feature}" for feature in optional_features} <= set(worker["forbidden_modules"])
 
 
 # (file, added line, part of the report)
@@ -51,6 +55,7 @@ VIOLATIONS = [
         "import django_pgbus.doctor.checklist",
         "progress is not allowed to import django_pgbus.doctor",
     ),
+    ("worker/run.py", "import django_pgbus.batches.batch", "worker is not allowed to import django_pgbus.batches"),
     ("queues/wake.py", "import django_pgbus.queues.models", "wake is not allowed to import django_pgbus.queues.models"),
     (
         "exceptions.py",
@@ -70,5 +75,5 @@ def test_each_kind_of_violation_is_detected(tmp_path):
             out.write(f"\n{line}\n")
     code, report = lint(tmp_path)
     assert code == 1
-    assert "0 kept, 3 broken" in report
+    assert "0 kept, 4 broken" in report
     assert [complaint for _, _, complaint in VIOLATIONS if complaint not in report] == []
