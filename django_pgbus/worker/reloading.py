@@ -52,14 +52,14 @@ CANCEL_SECONDS: Final = 1.0  # how long async jobs then have to react to their c
 KILL_AFTER_SECONDS: Final = DRAIN_SECONDS + CANCEL_SECONDS + 2.0
 
 
-def is_child() -> bool:
+def is_reloaded_process() -> bool:
     """Return whether this process was started by the first process of `runworker --reload`."""
     return WORKER_VARIABLE in os.environ
 
 
 def work(plan: WorkerPlan) -> int:
     """Run the worker until it is stopped, and return the exit code."""
-    if is_child():
+    if is_reloaded_process():
         return _work_as_child(plan, uuid.UUID(os.environ[WORKER_VARIABLE]))
 
     with contextlib.closing(ShutdownRequests()) as shutdown:

@@ -54,7 +54,7 @@ class Command(BaseCommand):
         """Refuse Windows and set this process up as a worker, before Django runs its system checks."""
         if not IS_POSIX:
             raise CommandError("Workers need Linux or macOS, so on Windows run this command in WSL or a container.")
-        if options["reload"] and not reloading.is_child():
+        if options["reload"] and not reloading.is_reloaded_process():
             # With --reload, this process only watches the code and restarts a child, which is the real worker. Leave
             # the checks to the child. If they failed here, nothing would be left to restart it once the error is fixed.
             options["skip_checks"] = True
