@@ -19,7 +19,7 @@ They use:
     timeouts.py, awaiting.py      interrupting a function or a coroutine
     thread_calls.py               waiting for the calls that a coroutine has made in threads
     aborting.py                   whether a run whose lease is in doubt must end
-    scope.py, threads.py, programs.py    the statements, threads and subprocesses that stop with a job
+    scope.py, threads.py, programs.py    the statements, threads and programs that stop with a job
     waiting.py, shortages.py, stop_signal.py    failures that use no attempt: missing code, a full database, a shutdown
     sampling.py                   recording where a long job is
     descriptors.py                whether the process has run out of file descriptors

@@ -60,9 +60,8 @@ def delay(
 
 
 def default_delay(failures: int) -> float:
-    """Return BACKOFF_BASE, doubled for each further failure up to BACKOFF_CAP, and varied by BACKOFF_JITTER."""
+    """Return the wait for a job that has no usable backoff function. The first failure waits about BACKOFF_BASE."""
     settings = get_settings()
-    # The first failure waits BACKOFF_BASE itself.
     doublings = min(max(failures - 1, 0), MAX_DOUBLINGS)
     wait = min(settings.BACKOFF_BASE * 2.0**doublings, settings.BACKOFF_CAP)
     return wait * random.uniform(1 - settings.BACKOFF_JITTER, 1 + settings.BACKOFF_JITTER)  # noqa: S311
@@ -73,8 +72,8 @@ def try_later_in(error: BaseException) -> TryLater | None:
     if not isinstance(error, BaseExceptionGroup):
         return error if isinstance(error, TryLater) else None
 
-    of_each_member = (try_later_in(member) for member in error.exceptions)
-    try_laters = [try_later for try_later in of_each_member if try_later is not None]
+    candidates = (try_later_in(member) for member in error.exceptions)
+    try_laters = [try_later for try_later in candidates if try_later is not None]
     return max(try_laters, key=lambda try_later: try_later.seconds or 0.0, default=None)
 
 
@@ -84,9 +83,9 @@ def delay_of(error: TryLater) -> float | None:
 
 
 def try_later_delay(tries: int) -> float:
-    """Return the default wait after `tries` consecutive TryLater exceptions. The last of the listed waits repeats."""
-    position = min(max(tries, 1), len(TRY_LATER_SECONDS))  # counted from 1
-    wait = TRY_LATER_SECONDS[position - 1]
+    """Return the wait after `tries` consecutive TryLater exceptions that name no `delay`."""
+    try_number = min(max(tries, 1), len(TRY_LATER_SECONDS))
+    wait = TRY_LATER_SECONDS[try_number - 1]
     return wait * random.uniform(0.75, 1.0)  # noqa: S311  (jitter, not cryptography)
 
 
@@ -108,7 +107,6 @@ def snooze_seconds(error: BaseException, deliveries: int) -> float | None:
 
 
 def _validated_seconds(returned: object) -> float:
-    """Return a backoff function's result in seconds. Raise TypeError or ValueError if it is not a valid delay."""
     seconds = as_seconds(returned)
     if seconds is None:
         raise TypeError(f"backoff must return seconds, a timedelta or None, got {type(returned).__name__}.")

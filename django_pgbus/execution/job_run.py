@@ -6,11 +6,11 @@ Four objects each hold a part of it. They are apart because they live for differ
     Object      Holds                               Lives                             Shared with
     Delivery    the job's row, its lease, and the   from the claim until the outcome  every thread of the worker,
                 requests to stop the run            is stored, even without a run     and receivers of signals
-    Call        the function, its arguments and     from `Executor.prepare()` until   the `Runnable`, middleware's
+    Invocation  the function, its arguments and     from `Executor.prepare()` until   the `Runnable`, middleware's
                 middleware, and the unsent report   the run is reported               wrappers, and the reports
-    JobRun      the `Delivery`, the `Invocation`, and     from `Executor.prepare()` until   the executor, its pool, and
+    JobRun      the first two objects, and          from `Executor.prepare()` until   the executor, its pool, and
                 what decides the outcome            the pool has the outcome          `deciding.py`
-    Scope       the threads, subprocesses and SQL   from its first use until the      the job's threads, and any
+    Scope       the threads, programs and SQL       from its first use until the      the job's threads, and any
                 statements that the job started     job's pool has cleaned up         thread that stops the job
 
 Only the `Delivery` crosses to a child of the process pool, as a copy. `queues/run_state.py` says how its fields are kept in
@@ -58,7 +58,7 @@ last two.
                                                         pool                          the shutdown
 
     Workflows and chains
-    workflow           its `WorkflowRun`                its first workflow call       awaiting.py, deciding.py
+    workflow           its `WorkflowRun`                workflows/                    awaiting.py, deciding.py
     halt               the exception that ends the run  workflows/run.py              the executor, deciding.py
     has_compensations  it has called `on_cancel()`      workflows/                    jobs/end.py
     next_link          the job to enqueue after it      a chain, `restart()`          jobs/end.py, concluding.py
@@ -71,8 +71,8 @@ last two.
     info               its `JobInfo`                    wrapping.py                   middleware, `current_job()`
     states             each module's own `RunState`     that module                   that module
 
-Call (`runnable.py`)
---------------------
+Invocation (`runnable.py`)
+--------------------------
 
 An `Invocation` can exist without a `JobRun`: `concluding.rebuild_invocation()` builds one to report a run that has crashed
 or is over. `runnable`, `args`, `kwargs`, `worker` and `result_or_event` are the function and its input. `began` is the time
@@ -81,7 +81,7 @@ from which the run time is measured. Each step that must not count, such as an i
     Field              Means                            Set by                        Read by
     started            errors are the function's own    the executor                  deciding.py, endings.py
     layers             the middleware of a sync job     `wrapping.attach()`           the executor, wrapping.py
-    entered_in         seconds spent entering that      wrapping.py                   the executor
+    seconds_entering   seconds spent entering that      wrapping.py                   the executor
     is_entering        entering it has not succeeded    wrapping.py                   wrapping.py
     observers          middleware with `on_outcome()`   `wrapping.attach()`; emptied  the executor, concluding.py
                        that has yet to be told          once told, or if not to be
@@ -97,7 +97,7 @@ JobRun (below)
 --------------
 
 - `encode()` and `archive()` set `JobRun.result_is_unstorable`, and `deciding.py` reads it.
-- `deciding.py` both sets and reads `JobRun.retry` and `JobRun.uncounted_retry`.
+- `deciding.py` both sets and reads `JobRun.requested_retry` and `JobRun.uncounted_retry`.
 - `JobRun.outcome` is set as soon as the outcome is chosen, and is read if the worker's own code fails after that.
 
 Scope (`scope.py`)
@@ -165,14 +165,13 @@ class JobRun:
     executor: Runner
     delivery: Delivery
     invocation: Invocation
-    # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
-    # repeat its effects.
+    # A job with an unstorable result is not retried, because that would repeat its effects.
     result_is_unstorable: bool = False
-    # The retry that the task has asked for itself, as Celery's `retry()` does. It overrules the task's retry rules.
-    retry: outcomes.RetryAs | None = None
+    # Celery's `retry()` asks for this. It overrules the task's retry rules.
+    requested_retry: outcomes.RetryAs | None = None
     # The retry that a feature, such as an open circuit breaker, has already granted when a workflow's step failed.
     uncounted_retry: UncountedRetry | None = None
-    # The outcome, once it is chosen. It stands even if the worker's own code fails afterwards.
+    # Once chosen, it stands even if the worker's own code fails afterwards.
     outcome: Outcome | None = None
 
     @classmethod
@@ -180,20 +179,20 @@ class JobRun:
         """Return the run of a job whose function is not loaded yet, so that a pool can end a job that it cannot start."""
         return cls(executor, delivery, Invocation(delivery, runnable=None, began=time.monotonic()))
 
-    def decide(self, outcome: Outcome) -> Outcome:
-        """Record and return the run's outcome, so that a later error, for example in tracing, cannot repeat the job."""
+    def record_outcome(self, outcome: Outcome) -> Outcome:
+        """Keep and return `outcome`, so that a later error, for example in tracing, cannot repeat the job."""
         self.outcome = outcome
         return outcome
 
     @property
     def runnable(self) -> Runnable:
-        """Return the task or handler. It must already be loaded."""
+        """Unlike `invocation.runnable`, this may be read only after the function has been imported."""
         assert self.invocation.runnable is not None
         return self.invocation.runnable
 
     @property
     def sender(self) -> type:
-        """Return the sender of the run's signals."""
+        """The `sender` argument of the run's signals."""
         return type(self.executor)
 
     def sync(self) -> Outcome:
@@ -218,9 +217,8 @@ class JobRun:
 
     @property
     def is_link(self) -> bool:
-        """Return whether the job belongs to a chain."""
-        is_task = self.delivery.topic is None  # Only a handler's job has a topic.
-        return is_task and has_chain(self.delivery.payload)
+        """Return whether the job belongs to a chain. A handler's job, which has a topic, never does."""
+        return self.delivery.topic is None and has_chain(self.delivery.payload)
 
     def encode(self, value: Any) -> str:
         """
@@ -228,13 +226,12 @@ class JobRun:
 
         If the value cannot be stored or passed to that link, raise InvalidPayload and prevent a retry.
         """
-        # Keep the value only if middleware will get it in `on_outcome()`.
+        # Only the middleware's `on_outcome()` needs the value later.
         if self.invocation.observers:
             self.invocation.value = value
 
         # A circuit breaker counts the function's return as a success, even if the value turns out to be unstorable.
-        has_rules = self.delivery.constraints and parse_or_empty(self.delivery.constraints).rules
-        if has_rules:
+        if self.delivery.constraints and parse_or_empty(self.delivery.constraints).rules:
             hooks.on_returned(self.delivery)
 
         try:
@@ -244,9 +241,9 @@ class JobRun:
             return text
         except BaseException as error:
             # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
-            invalid_result = outcomes.bad_result(error)  # an InvalidPayload that says what went wrong
+            invalid_result = outcomes.unencodable_result_error(error)
 
-        self.result_is_unstorable = True  # The function has done its work, so it must not be retried.
+        self.result_is_unstorable = True
         raise invalid_result
 
     def note_work_done(self) -> None:

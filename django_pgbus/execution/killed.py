@@ -45,13 +45,13 @@ def fail_timed_out(
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     job = recover.find_claim(id, delivery, claimed_at)
-    if job is None:  # The job has been requeued or claimed again.
+    if job is None:
         return None
 
-    # The run's state is gone with its process, so build the call and its error from what the database has.
+    # The run's state is gone with its process, so build the invocation and its error from what the database has.
     invocation = concluding.rebuild_invocation(job, worker, ran_for)
     cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
-    was_forced = cancel_request is not None and cancel_request.interrupt_requested  # as by `force=True`
+    was_forced = cancel_request is not None and cancel_request.interrupt_requested
     error = timeout_error(ran_for, was_forced=was_forced)
     invocation.error = error  # for the middleware's `on_outcome()`
 
@@ -60,15 +60,15 @@ def fail_timed_out(
     traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
 
     failure = describe(error)
-    if invocation.runnable is not None:  # Add the error to the TaskResult that a backoff function and receivers get.
+    # A backoff function and the receivers read the error from the TaskResult.
+    if invocation.runnable is not None:
         send_safely(invocation.runnable.record_failure, invocation, failure.path, failure.traceback)
 
     outcome = deciding.after_worker_killed(
         invocation, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
     )
 
-    # `store` is the function of `jobs/end.py` that writes this kind of outcome. Its second argument is the present time,
-    # so passing the run's own end leaves a retry its full delay.
+    # The second argument of `store()` is the present time, so passing the run's own end leaves a retry its full delay.
     store = end.transition_for(outcome)
     was_discarded_by_id = store([outcome], outcome.ended)
     if id not in was_discarded_by_id:  # The claim has ended since it was read, so nothing was stored.
@@ -82,7 +82,7 @@ def fail_timed_out(
         concluding.conclude_stored(invocation, Cancelled(delivery=job, ran_for=ran_for))
         return None
 
-    delay = outcome.delay if isinstance(outcome, Rescheduled) else None  # A dead letter has no retry.
+    delay = outcome.delay if isinstance(outcome, Rescheduled) else None
     invocation.defer_ending(
         endings.failed,
         sender=None,

@@ -11,10 +11,12 @@ later. `jobs/outcomes.py` defines the four that are stored:
 
 This module adds `Committed`, `Superseded` and `Requeued`, and the exceptions by which a run asks for a certain outcome.
 
-To *prepare a report* is to leave a function of `endings.py` in the call, with `Invocation.defer_ending()`. That function
-sends the signals, and `concluding.py` calls it once it knows that the outcome will be stored. `sender` is the sender of
-those signals. The `call` is the `Invocation` that holds the run's function and arguments, and the time at which it `began`.
-In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end.
+The *invocation* holds the run's function and arguments, and the time at which it `began`. To *prepare a report* is to leave
+a function of `endings.py` there, with `defer_ending()`. That function sends the signals, with `sender` as their sender, and
+`concluding.py` calls it once it knows that the outcome will be stored.
+
+In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end. On a `Delivery`,
+`discard` says that the job has a cancel request. An *entry* is one error in the job's stored history.
 """
 
 from __future__ import annotations
@@ -48,6 +50,8 @@ from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.queues.run_state import LOCAL, RunState
 from django_pgbus.tasks import tracing
 
+MICROSECONDS_PER_SECOND: Final = 1e6
+
 
 class Committed(BareOutcome):
     """A transactional job succeeded. Its own transaction archived it, so there is nothing left to write."""
@@ -68,7 +72,6 @@ class Requeued(BareOutcome):
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded
 
-# The outcome of a run that the worker has stopped, for each reason to stop it.
 _OUTCOME_OF_STOP: Final[dict[Stop, type[Superseded | Cancelled | Requeued]]] = {
     Stop.LEASE_LOST: Superseded,
     Stop.CANCELLED: Cancelled,
@@ -98,9 +101,10 @@ class RetryAs(BaseException):
 def is_failure(outcome: Outcome) -> bool:
     """Return whether the run has used an attempt and failed, in a way that its task does not expect."""
     if isinstance(outcome, DeadLettered):
-        has_used_attempt = not outcome.not_run  # A job that has expired before its run, for example, has used none.
+        if outcome.not_run:  # A job that has expired before its run, for example, has used no attempt.
+            return False
         # The reason EXPECTED marks an error that a Celery task lists in `throws`, as routine.
-        return has_used_attempt and outcome.reason != EXPECTED
+        return outcome.reason != EXPECTED
 
     # The other reason, "snoozed", uses no attempt.
     return isinstance(outcome, Rescheduled) and outcome.reason == "retry"
@@ -111,7 +115,7 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:  # A request to cancel the job has reached this worker.
+    if delivery.discard:
         return Cancelled(delivery=delivery, ran_for=0.0)
     return None
 
@@ -122,7 +126,6 @@ def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Req
     if stop is None:
         return None
 
-    # A lost lease gives `Superseded`, a cancel request `Cancelled`, and a shutdown `Requeued`.
     outcome_class = _OUTCOME_OF_STOP[stop]
     return outcome_class(delivery=invocation.delivery, ran_for=time.monotonic() - invocation.began)
 
@@ -130,18 +133,17 @@ def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Req
 class ErrorDetails(RunState):
     """What features add to the stored error of a run. A circuit breaker keeps its count of the job's failures there."""
 
-    # Further keys of the error's JSON object. `LOCAL` means that they stay in the process that runs the job.
+    # Further keys of the entry.
     members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
 
 
 def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker: str) -> dict[str, Any]:
-    """Return the entry for a failed attempt in its job's error history."""
+    """Return the entry for a failed attempt, with the keys that features have set during the run."""
     entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
 
-    # Add the job's own `max_attempts`, if it has one, because lists of jobs read the errors but never the payload.
+    # Lists of jobs read the errors but never the payload, so the entry gets the job's own `max_attempts`, if any.
     entry |= for_error_entry(delivery.payload)
 
-    # Add the keys that features have set during the run, such as a circuit breaker's count of the job's failures.
     return entry | ErrorDetails.of(delivery).members
 
 
@@ -158,7 +160,7 @@ def outcome_of_failure(
     """
     Return a retry after `delay` seconds, or a dead letter if `delay` is None.
 
-    `entry` is the error to store. `retry` is given if a Celery task has retried itself, and has the job's next payload.
+    `retry` is given if a Celery task has retried itself, and has the job's next payload.
     `is_excused` says that a feature has granted an uncounted retry.
     """
     delivery = invocation.delivery
@@ -177,11 +179,15 @@ def outcome_of_failure(
 
     # Say a Celery task's worker died in attempt 1, and the task must not run again. This claim was counted as
     # attempt 2 but has run nothing, so the error belongs to attempt 1, and `not_run` undoes the count.
-    not_run = invocation.ends_lost_attempt
-    if not_run:
+    if invocation.ends_lost_attempt:
         entry = entry | {"attempt": delivery.attempts - 1}
     return DeadLettered(
-        delivery=delivery, reason=reason, error=json.dumps(entry), ran_for=ran_for, ended=ended, not_run=not_run
+        delivery=delivery,
+        reason=reason,
+        error=json.dumps(entry),
+        ran_for=ran_for,
+        ended=ended,
+        not_run=invocation.ends_lost_attempt,
     )
 
 
@@ -233,10 +239,10 @@ def seconds_left(invocation: Invocation) -> float | None:
         return 0.0
 
     # The deadline is a time on the database's clock, from which this machine's clock may differ. So start from the
-    # database's time of the claim, and use this machine's clock only to measure how long ago the claim was sent.
-    # That moment is `held_since`. min() keeps the result from being shorter than the run itself.
+    # database's time of the claim, and use this machine's clock only to measure how long ago the claim was sent. min()
+    # keeps that span from being shorter than the run itself.
     elapsed = time.monotonic() - min(invocation.began, delivery.held_since)
-    database_now = delivery.claimed_at / 1e6 + elapsed  # `claimed_at` is in microseconds.
+    database_now = delivery.claimed_at / MICROSECONDS_PER_SECOND + elapsed
     return deadline - database_now
 
 
@@ -246,8 +252,8 @@ def expire(
     """
     Prepare the report of an expired job, and return the outcome that archives it.
 
-    Pass `failure` and its stored error, `entry`, if an attempt has just failed and its retry would come too late. Without
-    them, the job has expired before a run or during a snooze, and no attempt is counted.
+    Pass `failure` and its `entry` if an attempt has just failed and its retry would come too late. Without them, the job
+    has expired before a run or during a snooze, and no attempt is counted.
     """
     ended = time.monotonic()
     invocation.defer_ending(endings.expired, sender, invocation, failure)
@@ -321,7 +327,7 @@ def snoozed(
 
     `wait` is given for a workflow that waits at a step. A job that could not continue before its deadline expires instead.
     """
-    until_deadline = seconds_left(invocation)  # None if the job has no deadline
+    until_deadline = seconds_left(invocation)
     if until_deadline is not None and seconds >= until_deadline:
         if until_deadline <= 0 or not _may_be_woken_by_message(wait):
             return expire(sender, invocation)
@@ -343,13 +349,13 @@ def snoozed(
 
 
 def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
-    """Return whether a message can end the wait early. A step that only sleeps has no message key."""
+    """A step that only sleeps has no message key."""
     if wait is None:  # This is a plain snooze, and not a workflow's step.
         return False
     if wait.key:
         return True
 
-    # An async workflow can wait at several steps at once. `also` lists the other steps.
+    # An async workflow can wait at several steps at once.
     return any(message_key for _step, message_key in wait.also)
 
 
@@ -365,8 +371,8 @@ def is_rejected_data(error: BaseException) -> bool:
     return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))
 
 
-def bad_result(error: BaseException) -> InvalidPayload:
-    """Return the error to record for a return value that could not be encoded."""
+def unencodable_result_error(error: BaseException) -> InvalidPayload:
+    """Return the InvalidPayload to store for `error`. Its message adds that the job is not retried."""
     if isinstance(error, InvalidPayload):  # Its message already says what is wrong with the value.
         error.args = (f"{error} {NOT_RETRIED}",)
         return error
@@ -378,7 +384,7 @@ def bad_result(error: BaseException) -> InvalidPayload:
 
 
 def refused_result(error: BaseException) -> InvalidPayload:
-    """Return the error to record for a result that the database refused."""
+    """Return the InvalidPayload to store when the database has refused a job's result with `error`."""
     message = f"The database refused to store the result ({_database_message(error)}). {NOT_RETRIED}"
     return InvalidPayload(message, path="result")
 
@@ -409,7 +415,6 @@ def substitute(outcome: StoredOutcome, error: BaseException) -> StoredOutcome:
 
 
 def _dead_letter_for_refused_result(success: Success, error: BaseException) -> DeadLettered:
-    """Return the dead letter that replaces a success whose result the database has refused with `error`."""
     delivery = success.delivery
     failure = describe(refused_result(error))
     entry = {"exception": failure.path, "traceback": failure.traceback, "attempt": delivery.attempts}
@@ -423,7 +428,7 @@ def _database_message(error: BaseException) -> str:
     driver_error = error.__cause__ or error  # Django wraps psycopg's exception in one of its own.
     diagnostics = getattr(driver_error, "diag", None)
     primary_message = getattr(diagnostics, "message_primary", None)
-    if not primary_message:  # The error has not come from the server, so name its class.
+    if not primary_message:  # The error has not come from the server.
         return path_of(error)
     return f"{sqlstate(error)}: {primary_message[:MAX_DATABASE_MESSAGE_CHARACTERS]}"
 

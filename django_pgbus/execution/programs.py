@@ -3,10 +3,10 @@ Find and terminate the subprocesses (*programs*) that a job started, including t
 
 When a job is stopped, its `Scope` calls `end()` in a background thread. A job's processes are found in three ways:
 
-- By pid. The scope records what `subprocess` and `multiprocessing` start, and `children_of()` finds the rest.
+- By pid. The scope records what `subprocess` and `multiprocessing` start, and `started_by_thread()` finds the rest.
 - As the descendants of those processes, in the system's process table.
-- By their *mark*, an environment variable that descendants inherit. Say a job runs `sh -c "convert ... &"`. Once the shell
-  has exited, only the mark ties `convert` to the job.
+- By their *mark*, the value of `MARKER_VARIABLE` in the environment, which descendants inherit. Say a job runs
+  `sh -c "convert ... &"`. Once the shell has exited, only the mark ties `convert` to the job.
 
 All of this reads Linux's /proc. Other systems have only the recorded pids and their descendants, which `ps` lists.
 """
@@ -28,7 +28,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus import internals
 from django_pgbus.queues.run_state import LOCAL, RunState
 
-MARKER_VARIABLE: Final = "PGBUS_RUN"  # the environment variable that holds the mark
+MARKER_VARIABLE: Final = "PGBUS_RUN"
 GRACE_SECONDS: Final = 2.0  # how long to wait after SIGTERM before sending SIGKILL
 KILL_WAIT_SECONDS: Final = 3.0  # how long to wait for the exit after SIGKILL; uninterruptible I/O can take longer
 POLL_SECONDS: Final = 0.02  # how often `end()` checks which processes are left
@@ -41,6 +41,7 @@ _STATE_FIELD: Final = 0
 _PARENT_PID_FIELD: Final = 1
 _START_TICKS_FIELD: Final = 19  # clock ticks between the system's boot and the start of the process
 _EXITED_STATES: Final = frozenset({b"Z", b"X"})  # zombie and dead
+_ZOMBIE_STATE: Final = "Z"  # as `ps` shows it
 
 
 class Programs(RunState):
@@ -50,7 +51,7 @@ class Programs(RunState):
 
 
 class ProcessInfo(NamedTuple):
-    """A running process."""
+    """One entry of the system's process table."""
 
     parent_pid: int
     started_at: float | None  # monotonic start time, rounded down to a clock tick; None without /proc
@@ -64,8 +65,7 @@ def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any,
         if environment is None:  # It cannot be read, so let the program inherit it without a mark.
             return None
     else:
-        has_path = any(name in ("PATH", b"PATH") for name in env)
-        if not has_path:  # Such an environment is minimal on purpose.
+        if not any(name in ("PATH", b"PATH") for name in env):  # Such an environment is minimal on purpose.
             return env
         environment = env
 
@@ -96,8 +96,8 @@ def _inherited_environment() -> dict[str, str] | None:
     return {name: value for name, _, value in split_entries if name}
 
 
-def children_of(native_thread_id: int | None, since: float) -> list[int]:
-    """Return the pids of the processes that a thread of this process has started since a monotonic time. Linux only."""
+def started_by_thread(native_thread_id: int | None, since: float) -> list[int]:
+    """Return the pids of the running programs that the thread has started since a monotonic time. Linux only."""
     # multiprocessing starts helper processes that all jobs share. If this version of Python hides their pids, any of the
     # thread's processes could be one of them, and none may be terminated.
     if not internals.has(*internals.SHARED_SERVERS):
@@ -114,7 +114,6 @@ def children_of(native_thread_id: int | None, since: float) -> list[int]:
 
 
 def _has_started_since(pid: int, since: float) -> bool:
-    """Return whether a process is running, and has started at the monotonic time `since` or later."""
     process = _read_process(pid)
     if process is None or process.started_at is None:
         return False
@@ -138,7 +137,7 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
 
     kill_at = time.monotonic() + GRACE_SECONDS
     give_up_at = kill_at + KILL_WAIT_SECONDS
-    signalled: set[int] = set()
+    signalled_pids: set[int] = set()
     while True:
         # Search again in each round, because a process may start others while it shuts down.
         still_running = targets & table.keys()
@@ -150,8 +149,9 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
         if now >= kill_at:
             _send_signal(targets, signal.SIGKILL)
         else:
-            _send_signal(targets - signalled, signal.SIGTERM)  # A second SIGTERM could cut a program's cleanup short.
-        signalled |= targets
+            # A second SIGTERM could cut a program's cleanup short.
+            _send_signal(targets - signalled_pids, signal.SIGTERM)
+        signalled_pids |= targets
 
         time.sleep(POLL_SECONDS)
         table = _process_table()
@@ -183,7 +183,6 @@ def _shared_servers() -> set[int | None]:
 
 
 def _with_descendants(pids: set[int], table: Mapping[int, ProcessInfo]) -> set[int]:
-    """Return `pids` together with the pids of all their descendants."""
     while True:
         next_generation = {pid for pid, process in table.items() if process.parent_pid in pids} - pids
         if not next_generation:
@@ -192,22 +191,21 @@ def _with_descendants(pids: set[int], table: Mapping[int, ProcessInfo]) -> set[i
 
 
 def _marked_processes(pids: Iterable[int], mark_entries: set[bytes]) -> set[int]:
-    """Return those of `pids` whose environment has one of `mark_entries`, which look like b"PGBUS_RUN=4f2a"."""
+    """`mark_entries` are environment entries that look like b"PGBUS_RUN=4f2a"."""
     if not mark_entries:
         return set()
 
-    marked = set()
+    marked_pids = set()
     for pid in pids:
         with contextlib.suppress(OSError):  # The process has exited or is another user's, or there is no /proc.
             if not mark_entries.isdisjoint((PROC / f"{pid}/environ").read_bytes().split(b"\0")):
-                marked.add(pid)
-    return marked
+                marked_pids.add(pid)
+    return marked_pids
 
 
 def _process_table() -> dict[int, ProcessInfo]:
     """Return all running processes of the system, by pid."""
-    has_proc = (PROC / "self/stat").exists()
-    if not has_proc:
+    if not (PROC / "self/stat").exists():
         return _table_from_ps()
 
     pids = (int(entry.name) for entry in PROC.iterdir() if entry.name.isdigit())
@@ -215,7 +213,7 @@ def _process_table() -> dict[int, ProcessInfo]:
 
 
 def _read_process(pid: int) -> ProcessInfo | None:
-    """Return what /proc says about a process, or None if it has exited."""
+    """Return None if the process has exited."""
     try:
         # The line reads "PID (COMMAND) STATE PARENT ...". COMMAND can itself contain spaces and parentheses.
         _, _, after_command = (PROC / f"{pid}/stat").read_bytes().rpartition(b")")
@@ -233,14 +231,13 @@ def _read_process(pid: int) -> ProcessInfo | None:
 
 
 def _table_from_ps() -> dict[int, ProcessInfo]:
-    """Return the running processes of a system without /proc, such as macOS, by pid."""
+    """This is for a system without /proc, such as macOS."""
     # List all processes (-A). The "=" after each column's name leaves out the heading.
     listing = subprocess.run(["/bin/ps", "-A", "-o", "pid=,ppid=,stat="], capture_output=True, text=True, check=False)
 
     table = {}
     for line in listing.stdout.splitlines():
         pid, parent_pid, state = line.split()
-        is_zombie = state.startswith("Z")
-        if not is_zombie:
+        if not state.startswith(_ZOMBIE_STATE):
             table[int(pid)] = ProcessInfo(parent_pid=int(parent_pid), started_at=None)
     return table

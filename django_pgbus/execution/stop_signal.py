@@ -1,5 +1,5 @@
 """
-Recognize a job that has failed because the signal that stops the worker also reached the job's subprocesses.
+Recognize a job that has failed because the signal that stops the worker also reached the job's programs.
 
 Heroku and systemd signal every process. Programs report that in many ways, so any failure of a job that has started one
 is blamed on the stop. The job is requeued, and a failure of its own repeats on the next worker.
@@ -64,8 +64,7 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
         return False
 
     programs = Programs.of(delivery)
-    is_terminated = _shows_terminated_program(error)
-    if is_terminated:
+    if _shows_terminated_program(error):
         # A stop signal is the likely cause, and may not have reached this process yet. So wait longer for it.
         _wait_for_signal(ARRIVAL_SECONDS)
     elif programs.were_started:
@@ -83,12 +82,10 @@ def _shows_terminated_program(error: BaseException) -> bool:
     if not isinstance(error, CalledProcessError):
         return False
     stop_signals = (signal.SIGTERM, signal.SIGHUP)
-    # `subprocess` reports a program that signal N has ended as -N, and a shell reports it as 128 + N.
     return any(error.returncode in (-number, SHELL_SIGNAL_OFFSET + number) for number in stop_signals)
 
 
 def _wait_for_signal(seconds: float) -> None:
-    """Return once this process has received a stop signal, or after `seconds`."""
     deadline = time.monotonic() + seconds
     while not StopSignal.received and time.monotonic() < deadline:
         time.sleep(SIGNAL_POLL_SECONDS)
@@ -96,9 +93,8 @@ def _wait_for_signal(seconds: float) -> None:
 
 def _has_received() -> bool:
     """Return whether a stop signal has arrived, after letting the main thread run its handler."""
-    # `waker` has the function that wakes the main thread. It is None unless a worker has set it.
     waker = StopSignal.waker
-    if StopSignal.received or waker is None:
+    if StopSignal.received or waker is None:  # Only a worker sets a waker.
         return StopSignal.received
 
     # A forked process inherits its parent's waker, which would wake the wrong process.

@@ -11,6 +11,7 @@ In a worker, the same wrappers add threads to the run's `Scope`, which leaves ou
 A child of the process pool has only one job, and installs only the wrappers that record a `PoolCall`.
 
     origin      the job that has handed work to a thread
+    program     a subprocess that a job has started
     original    the method of the standard library that a wrapper replaces
     pool call   a call that a job has submitted to a `ThreadPoolExecutor`. A workflow stores the error of a step in such a
                 call only if its code may have seen that error (`workflows/failures.py`), so this module records who
@@ -44,8 +45,6 @@ _OWN_THREADS_OF_CHILD: Final = 2
 
 
 class _Origin(NamedTuple):
-    """The job that handed work to a thread."""
-
     job: Delivery
     in_daemon: bool = False  # The work is that of a daemon thread, or was handed on by one.
 
@@ -62,11 +61,11 @@ class Runner(NamedTuple):
 class _ThisThread(threading.local):
     # This thread is inside a method of a pool, so a thread that it starts now belongs to the pool and not to the job.
     in_pool_code = False
-    pool_call: PoolCall | None = None  # the pool call that this thread is running
+    pool_call: PoolCall | None = None
 
 
 class PoolCall:
-    """A call that a job has submitted to a ThreadPoolExecutor. Workflows need to know who has read its exception."""
+    """Workflows need to know who has read the exception of a pool call."""
 
     def __init__(self) -> None:
         self.parent = current_pool_call()  # the pool call that has submitted this one
@@ -102,9 +101,8 @@ class PoolCall:
         if not self.has_raised:
             return False
 
-        # These pool calls have read this call's future, each at the given time. Other threads may add more.
-        readers = self.readers.copy()
-        if not readers:  # Nobody has read this call's future.
+        readers = self.readers.copy()  # Other threads may add more.
+        if not readers:
             return True
 
         asking_call = current_pool_call()
@@ -144,21 +142,25 @@ _earlier_threads: Final[dict[Delivery, set[threading.Thread]]] = {}
 # parent is enough, because code that catches one error also moves past those of the parent's other calls.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 
-# The identity (`Delivery.token`) of the delivery that ended most recently, which does not keep the job alive.
-# `calling_job()` reads it to tell whether a daemon thread may have moved on to another job.
-_last_ended: Final[deque[DeliveryIdentity]] = deque(maxlen=1)
+# `calling_job()` reads this to tell whether a daemon thread may have moved on to another job. Unlike the `Delivery`, its
+# identity does not keep the job alive.
+_last_ended_identity: Final[deque[DeliveryIdentity]] = deque(maxlen=1)
 
 # Takes a scope, an executor and a call, and returns the call that the executor runs. Only a worker has scopes and sets this.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
 
 
 def install() -> None:
-    """Install the wrappers, once per process."""
+    """The wrappers are installed only once per process, however often this is called."""
     patches.install(patches.When.JOBS)
 
 
 def job_began(job: Delivery) -> None:
-    """Record that this thread runs `job` from now on. For a coroutine, `move_to_task()` follows."""
+    """
+    Record that this thread runs `job`, so that the worker can read its stack and find the threads that it starts.
+
+    For a coroutine, `move_to_task()` follows.
+    """
     _running_jobs[job] = Runner(threading.get_ident())
 
     # Without the patch of `Thread.start()`, `has_threads()` has to guess from the threads that appear during the job.
@@ -178,10 +180,8 @@ def move_to_task(job: Delivery) -> None:
 
 
 def job_ended(job: Delivery) -> None:
-    """Record that the run of `job` has ended, and forget what was kept for it."""
-    # Remember this delivery's identity, so that the job's daemon threads work for it until another job starts.
-    _last_ended.append(identity_of(job))
-
+    """Forget `job`. Its daemon threads still work for it until another job starts."""
+    _last_ended_identity.append(identity_of(job))
     _running_jobs.pop(job, None)
     _threads_and_futures.pop(job, None)
     _earlier_threads.pop(job, None)
@@ -194,15 +194,15 @@ def take_read_errors(job: Delivery) -> list[PoolCall]:
 
     The job's workflow asks for these, because its code may have caught such an error and acted on it.
     """
-    calls_by_parent = _read_errors.get(job, {})  # A call's parent is the pool call that has submitted it.
+    calls_by_parent = _read_errors.get(job, {})
 
     # The job's other threads may add or take calls meanwhile. Removing them singly returns each call only once.
-    taken = []
+    failed_calls = []
     for parent in list(calls_by_parent):
         call = calls_by_parent.pop(parent, None)
         if call is not None:
-            taken.append(call)
-    return taken
+            failed_calls.append(call)
+    return failed_calls
 
 
 def has_threads(job: Delivery) -> bool:
@@ -211,14 +211,13 @@ def has_threads(job: Delivery) -> bool:
         # This is a child of the process pool. It tracks no threads, because all but its own must be the job's.
         return threading.active_count() > _OWN_THREADS_OF_CHILD
 
-    earlier_threads = _earlier_threads.get(job)  # those that existed when the job began; normally not recorded
+    earlier_threads = _earlier_threads.get(job)
     if earlier_threads is not None:
         # `DISABLED_PATCHES` keeps us from seeing who starts a thread, so any that is newer than the job may be the job's.
         newer_threads = set(threading.enumerate()) - earlier_threads
         if any(_may_belong_to_a_job(thread) for thread in newer_threads):
             return True
 
-    # These are weak references to the threads that the job has started, and to the futures of its pool calls.
     references = list(_threads_and_futures.get(job, ()))
     return any(_is_unfinished(reference()) for reference in references)
 
@@ -259,13 +258,14 @@ def calling_job() -> Delivery | None:
         return None
 
     job = origin.job
-    if origin.in_daemon and job not in _running_jobs:
-        # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those
-        # has started, the thread must not see the first job's cancellation any more. The later job is either
-        # running, or has ended and replaced this delivery's identity (`identity_of(job)`) in `_last_ended`.
-        another_job_has_started = bool(_running_jobs) or identity_of(job) not in list(_last_ended)
-        if another_job_has_started:
-            return None
+    if not origin.in_daemon or job in _running_jobs:
+        return job
+
+    # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those has
+    # started, the thread must not see the first job's cancellation any more. The later job is either running, or was the
+    # last to end.
+    if _running_jobs or identity_of(job) not in list(_last_ended_identity):
+        return None
     return job
 
 
@@ -286,7 +286,7 @@ def running_task_or_handler() -> Delivery | None:
 
 
 def current_pool_call() -> PoolCall | None:
-    """Return the call of a ThreadPoolExecutor that this thread is making for a job, or None."""
+    """Return None unless this thread belongs to a ThreadPoolExecutor and is making a call for a job."""
     return _this_thread.pool_call
 
 
@@ -328,9 +328,8 @@ def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any
     job = None if origin is None else origin.job
 
     # The context may be another job's: a callback can run in any thread, and from Python 3.14 threads can inherit one.
-    # That job's `current_job` would take precedence over `origin`, so clear it during the call.
-    is_context_of_job = current_job.get() is job
-    job_reset_token = current_job.set(job if is_context_of_job else None)
+    # That job's `current_job` would take precedence over `origin`, so clear it meanwhile.
+    job_reset_token = current_job.set(job if current_job.get() is job else None)
     origin_reset_token = _inherited_origin.set(origin)
     try:
         return function(*args, **kwargs)
@@ -340,18 +339,18 @@ def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any
 
 
 def _bind(origin: _Origin, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
-    """Return a `function` that works for the job of `origin` in any thread. An optional callback may be None."""
+    """An optional callback may be None."""
     return None if function is None else partial(_run_for, origin, function)
 
 
 # --- The wrappers that `patches.py` lists -------------------------------------------------------------------
 
 
-def _in_job(handler: Callable[..., Any]) -> Callable[[Any], Any]:
+def _in_job(hook: Callable[..., Any]) -> Callable[[Any], Any]:
     """
-    Turn `handler` into a patch: a function that takes a library's method, and returns the method's replacement.
+    Turn `hook` into a patch: a function that takes a library's method, and returns the method's replacement.
 
-    In a job, the replacement calls `handler(origin, original, ...)`. Elsewhere it only calls the original method.
+    In a job, the replacement calls `hook(origin, original, ...)`. Elsewhere it only calls the original method.
     """
 
     def replace(original: Any) -> Any:
@@ -360,16 +359,16 @@ def _in_job(handler: Callable[..., Any]) -> Callable[[Any], Any]:
             origin = _origin()
             if origin is None:
                 return original(*args, **kwargs)
-            return handler(origin, original, *args, **kwargs)
+            return hook(origin, original, *args, **kwargs)
 
         return wrapper
 
     return replace
 
 
-def _in_job_or_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:
+def _in_job_or_scope(hook: Callable[..., Any]) -> Callable[[Any], Any]:
     """
-    Like `_in_job`, but call `handler(origin, run_scope, original, ...)` if the caller has a job or a scope.
+    Like `_in_job`, but call `hook(origin, run_scope, original, ...)` if the caller has a job or a scope.
 
     One of the two may be None: a job that a test runs has no scope, and a stream handler has no job.
     """
@@ -381,7 +380,7 @@ def _in_job_or_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:
             origin = _origin()
             if origin is None and run_scope is None:
                 return original(*args, **kwargs)
-            return handler(origin, run_scope, original, *args, **kwargs)
+            return hook(origin, run_scope, original, *args, **kwargs)
 
         return wrapper
 
@@ -417,7 +416,7 @@ def start_thread(
         serves_all_jobs = _this_thread.in_pool_code or is_importing()
         run_for_job = partial(_run_for, None if serves_all_jobs else origin, run_for_job)
 
-        # Record the thread for `has_threads()`. A pool's thread stays alive while it is idle, so its calls count instead.
+        # A pool's thread stays alive while it is idle, so `has_threads()` counts its calls instead.
         if not _this_thread.in_pool_code:
             _track(origin.job, thread)
 
@@ -440,9 +439,9 @@ def start_thread(
 
 
 def _run_in_scope(run_scope: scope.Scope, thread: threading.Thread, run: Callable[[], None]) -> None:
-    """Call a new thread's `run()`, so that the statements and subprocesses that it starts belong to `run_scope`."""
+    """Call a new thread's `run()`, so that the statements and programs that it starts belong to `run_scope`."""
     scope.thread_state.scope = run_scope
-    # A stop also looks for the unrecorded subprocesses that each listed thread has started since this time.
+    # A stop also looks for the unrecorded programs that each listed thread has started since this time.
     run_scope.threads[thread] = time.monotonic()
     try:
         run()
@@ -453,7 +452,7 @@ def _run_in_scope(run_scope: scope.Scope, thread: threading.Thread, run: Callabl
 def _call_pool(original: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Call a method that may start a pool's threads. They can go on to serve other jobs, so they must not join this one."""
     was_in_pool_code = _this_thread.in_pool_code
-    _this_thread.in_pool_code = True  # `start_thread()` reads this.
+    _this_thread.in_pool_code = True
     try:
         return original(*args, **kwargs)
     finally:
@@ -471,16 +470,16 @@ def submit_to_processes(
     origin: _Origin | None, run_scope: scope.Scope | None, original: Any, executor: Any, /, *args: Any, **kwargs: Any
 ) -> Any:
     """Wrap `ProcessPoolExecutor.submit()`, which starts the pool's processes on demand, to decide whose they are."""
-    submit_call = partial(_call_pool, original, executor, *args, **kwargs)
+    submit_to_pool = partial(_call_pool, original, executor, *args, **kwargs)
     if run_scope is None:  # Outside a worker, nothing stops a job's processes.
-        return submit_call()
+        return submit_to_pool()
 
-    job_created_pool = getattr(executor, "pgbus_scope", None) is run_scope  # `isolation/interception.py` sets this.
-    if job_created_pool:
-        return submit_call()
+    # `isolation/interception.py` records the scope in which a pool was created.
+    if getattr(executor, "pgbus_scope", None) is run_scope:
+        return submit_to_pool()
 
     # Other jobs use this pool too, so stopping this job must not terminate the pool's processes.
-    return scope.for_process(submit_call)
+    return scope.for_process(submit_to_pool)
 
 
 @_in_job_or_scope
@@ -504,16 +503,16 @@ def submit(
     # partial() would refuse what is not callable here. Pass that on, so that the future gets the TypeError as usual.
     function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]
     if run_scope is not None and prepare_pool_call is not None:
-        function = prepare_pool_call(run_scope, executor, function)  # adds the cleanup of connections
+        function = prepare_pool_call(run_scope, executor, function)
     if origin is not None:
         function = partial(pool_call.run, function)  # records whether the call raises, which a workflow may ask
-    function = partial(_run_for, origin, function)  # tells the executor's thread which job it works for
+    function = partial(_run_for, origin, function)
 
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.
     future = scope.outside_job(partial(_call_pool, original, executor, function))
     if origin is not None:
-        future.pgbus_call = pool_call  # for `read_future()`
-        _track(origin.job, future)  # for `has_threads()`
+        future.pgbus_call = pool_call
+        _track(origin.job, future)
     return future
 
 
@@ -523,21 +522,19 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
     try:
         return original(future, *args, **kwargs)
     finally:
-        pool_call = getattr(future, "pgbus_call", None)  # None unless a job has submitted the call
+        pool_call = getattr(future, "pgbus_call", None)  # `submit()` sets it for the calls of a job.
         if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
             pool_call.readers.setdefault(current_pool_call(), time.monotonic())
             if pool_call.has_raised:
-                # The job's code may now act on the error, which its workflow must know.
+                # The job's code may act on the error, which its workflow must know.
                 _add_read_error(origin.job, pool_call)
         del future  # Avoid a reference cycle: the future holds its exception, whose traceback holds this frame.
 
 
 def _add_read_error(job: Delivery, call: PoolCall) -> None:
-    """Record that `job` has read the error of a pool call, and tell its workflow."""
-    # Keep one call for each submitting call (`parent`). Code that catches one error moves past its siblings' errors too.
     _read_errors.setdefault(job, {})[call.parent] = call
 
-    # A job becomes a workflow only with its first workflow call, which then takes the errors that were read before it.
+    # A job has no workflow until it calls a workflow function, which then takes the errors that were read before.
     if job.workflow is not None:
         job.workflow.take_read_errors()
 

@@ -5,7 +5,7 @@ When a job is enqueued, each middleware may capture a *context*, such as the act
 In the worker, the middleware's `wrap()` or `awrap()` returns a context manager that restores it. A *layer* is a middleware
 together with its stored context, and an *observer* is a layer whose middleware defines `on_outcome()`.
 
-A `call` is the `Invocation` that holds one run's arguments, and its `runnable` is the task or handler.
+The *invocation* holds one run's arguments, and its `runnable` is the task or handler.
 
 A sync job is wrapped by `run_inside()`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
@@ -54,11 +54,10 @@ Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, o
 
 
 def attach(invocation: Invocation, runnable: Runnable) -> None:
-    """Prepare `call` to run inside the middleware. Raises if a middleware or the stored context cannot be loaded."""
+    """Prepare a run inside the middleware. Raise if a middleware or the stored context cannot be loaded."""
     context_by_name = context_in(invocation.delivery.payload)
     layers = [(middleware, context_by_name.get(name)) for name, middleware in installed().items()]
 
-    # An observer is a middleware whose class overrides `on_outcome()`.
     invocation.observers = [
         (middleware, context)
         for middleware, context in layers
@@ -66,16 +65,15 @@ def attach(invocation: Invocation, runnable: Runnable) -> None:
     ]
 
     if runnable.is_async:
-        # Replace the function with one that enters the middleware first.
-        # The call refers to the new function, which refers to the call. A weak proxy avoids that cycle, which would keep
-        # the job's arguments in memory until the next garbage collection.
+        # The invocation refers to the new function, which refers to the invocation. A weak proxy avoids that cycle, which
+        # would keep the job's arguments in memory until the next garbage collection.
         invocation.runnable = _wrapped_async(runnable, layers, job_of(invocation), weakref.proxy(invocation))
     else:
         invocation.layers = layers  # The executor then calls `run_inside()`.
 
 
 def job_of(invocation: Invocation) -> JobInfo:
-    """Return the public description of a call whose arguments have been decoded. It is built once, and kept in `info`."""
+    """Return the job's public description, which is built only once. The arguments must have been decoded."""
     delivery = invocation.delivery
     job: JobInfo = delivery.info or JobInfo(
         id=delivery.id,
@@ -90,11 +88,11 @@ def job_of(invocation: Invocation) -> JobInfo:
     return job
 
 
-# --- reports --------------------------------------------------------------------------------------
+# --- Reports --------------------------------------------------------------------------------------
 
 
 def applies_to(delivery: Delivery) -> bool:
-    """Return whether the job has middleware, even if its function cannot be loaded."""
+    """Return whether the job has middleware. Unlike `Runnable.has_middleware`, this needs no loaded function."""
     return has_middleware(delivery.task, kind_of(delivery.topic))
 
 
@@ -105,11 +103,11 @@ def context_of(invocation: Invocation) -> Iterator[None]:
 
     The run has ended by then, so nothing is raised from here: errors of the middleware and of the block are only logged.
     """
-    with _logging_errors(invocation), ExitStack() as entered:
+    with _logging_errors(invocation), ExitStack() as exits:
         # The inner handler lets the block run even if a middleware cannot be entered.
         with _logging_errors(invocation):
             for middleware, context in _layers_to_enter_again(invocation):
-                entered.enter_context(middleware.wrap(context, job_of(invocation)))
+                exits.enter_context(middleware.wrap(context, job_of(invocation)))
         yield
 
 
@@ -121,11 +119,11 @@ async def acontext_of(invocation: Invocation) -> AsyncIterator[None]:
     This is the twin of `context_of()`. It calls `awrap()` instead of `wrap()`, because it runs in the event loop.
     """
     with _logging_errors(invocation):
-        async with AsyncExitStack() as entered:
+        async with AsyncExitStack() as exits:
             # The inner handler lets the block run even if a middleware cannot be entered.
             with _logging_errors(invocation):
                 for middleware, context in _layers_to_enter_again(invocation):
-                    await entered.enter_async_context(middleware.awrap(context, job_of(invocation)))
+                    await exits.enter_async_context(middleware.awrap(context, job_of(invocation)))
             yield
 
 
@@ -148,7 +146,7 @@ def _layers_to_enter_again(invocation: Invocation) -> Layers:
 
 @contextmanager
 def _logging_errors(invocation: Invocation) -> Iterator[None]:
-    """Log and suppress whatever the block raises. After a run has ended, middleware cannot change its outcome."""
+    """After a run has ended, middleware cannot change its outcome."""
     try:
         yield
     except asyncio.CancelledError:
@@ -160,9 +158,9 @@ def _logging_errors(invocation: Invocation) -> Iterator[None]:
 def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
     """Call `on_outcome()` of the middleware, innermost first. An error is logged, and does not change the outcome."""
     job_outcome = _public_outcome(invocation, outcome)
-    invocation.error = None  # The error's traceback refers to the call, so keeping it would make a reference cycle.
+    invocation.error = None  # The error's traceback refers to the invocation, which would make a reference cycle.
 
-    # Take the observers from the call, so that each is told only once.
+    # Each observer must be told only once.
     observers = invocation.observers
     invocation.observers = ()
     for middleware, context in reversed(observers):
@@ -171,7 +169,6 @@ def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
 
 
 def _public_outcome(invocation: Invocation, outcome: Outcome) -> JobOutcome:
-    """Translate the worker's outcome into the `JobOutcome` that `on_outcome()` receives."""
     match outcome:
         case Success() | Committed():
             return JobOutcome(state="succeeded", return_value=invocation.value)
@@ -184,11 +181,10 @@ def _public_outcome(invocation: Invocation, outcome: Outcome) -> JobOutcome:
         case DeadLettered():
             return JobOutcome(state="expired" if outcome.reason == EXPIRED else "failed", error=invocation.error)
 
-    # The job has lost its lease, or is requeued.
-    return JobOutcome(state="interrupted")
+    return JobOutcome(state="interrupted")  # The job has lost its lease, or is requeued.
 
 
-# --- sync jobs ------------------------------------------------------------------------------------
+# --- Sync jobs ------------------------------------------------------------------------------------
 
 
 def run_inside(
@@ -197,24 +193,23 @@ def run_inside(
     """
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
-    `watch` enforces the job's time limits, and `on_armed` tells the worker that a new limit has been set.
+    `watch` enforces the job's time limits, and `on_armed` wakes its thread, so that it learns of a new limit.
     `_wrapped_async()` is the twin for async jobs.
     """
     runnable = invocation.runnable
     assert runnable is not None
     timeout = runnable.policy.timeout
-    result = None  # This stays None unless `attempt` returns.
+    result = None
 
     try:
-        # The stacks exit in reverse order, so `hard_limit` is still in force while `entered` exits the middleware.
-        with ExitStack() as hard_limit, ExitStack() as entered:
+        # The stacks exit in reverse order, so `hard_limit` is still in force while `exits` leaves the middleware.
+        with ExitStack() as hard_limit, ExitStack() as exits:
             try:
                 if timeout is None:
-                    _enter(invocation, runnable, entered)
+                    _enter(invocation, runnable, exits)
                 else:
-                    _enter_within_timeout(
-                        invocation, timeout, partial(_enter, invocation, runnable, entered), watch, on_armed
-                    )
+                    enter = partial(_enter, invocation, runnable, exits)
+                    _enter_within_timeout(invocation, timeout, enter, watch, on_armed)
                 result = attempt()
             finally:
                 # Interrupting a middleware's exit could leave the job's context behind in this thread. So the exit is
@@ -232,24 +227,22 @@ def run_inside(
 def _enter_within_timeout(
     invocation: Invocation, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
 ) -> None:
-    """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
     try:
-        watch.arm(invocation.delivery, timeout)  # Until disarm(), the watch may raise an exception in this thread.
-        on_armed()  # Wake the thread that enforces the limits, so that it learns of this one.
+        watch.arm(invocation.delivery, timeout)
+        on_armed()
         enter()
     finally:
         try:
             watch.disarm()
         except BaseException:
-            watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() call short.
+            watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() short.
             raise
 
     # The executor subtracts this from the timeout of the function.
-    invocation.entered_in = time.monotonic() - invocation.began
+    invocation.seconds_entering = time.monotonic() - invocation.began
 
 
-def _enter(invocation: Invocation, runnable: Runnable, entered: ExitStack) -> None:
-    """Enter each middleware of a sync job, outermost first, and push its exit onto `entered`."""
+def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None:
     job = job_of(invocation)
 
     # The worker relies on the commits of a transactional job or a Celery task. Inside a middleware's transaction, their
@@ -266,7 +259,7 @@ def _enter(invocation: Invocation, runnable: Runnable, entered: ExitStack) -> No
 
         # `enter_context()` would let the middleware suppress the job's exception, so enter it by hand.
         manager.__enter__()
-        entered.push(partial(_exit_without_suppressing, manager))
+        exits.push(partial(_exit_without_suppressing, manager))
 
         if atomic_blocks_before is not None and depth(connections[database()]) > atomic_blocks_before:
             raise ImproperlyConfigured(
@@ -277,19 +270,18 @@ def _enter(invocation: Invocation, runnable: Runnable, entered: ExitStack) -> No
 
 
 def _exit_without_suppressing(manager: AbstractContextManager[Any], *exc_info: Any) -> None:
-    """Exit a middleware and ignore its return value, so that it cannot suppress the job's exception."""
     manager.__exit__(*exc_info)
 
 
 def _not_a_manager(middleware: Middleware, method: str, returned: object, decorator: str) -> TypeError:
-    """Return the error for a `wrap()` or `awrap()` that has returned no context manager, usually for lack of a decorator."""
+    """The usual cause of this error is a missing decorator."""
     return TypeError(
         f"{type(middleware).__qualname__}.{method}() must return a context manager, got {type(returned).__name__}. "
         f"Decorate it with @contextlib.{decorator}."
     )
 
 
-# --- async jobs -----------------------------------------------------------------------------------
+# --- Async jobs -----------------------------------------------------------------------------------
 
 
 def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation: Invocation) -> Runnable:
@@ -301,7 +293,7 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation:
     """
 
     async def func(*args: Any, **kwargs: Any) -> Any:
-        async with AsyncExitStack() as entered:
+        async with AsyncExitStack() as exits:
             # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
             invocation.is_entering = True
             for middleware, context in layers:
@@ -311,7 +303,7 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation:
 
                 # `enter_async_context()` would let the middleware suppress the job's exception, so enter it by hand.
                 await manager.__aenter__()
-                entered.push_async_exit(partial(_aexit_without_suppressing, manager))
+                exits.push_async_exit(partial(_aexit_without_suppressing, manager))
             invocation.is_entering = False
 
             return await runnable.func(*args, **kwargs)
@@ -323,5 +315,4 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation:
 
 
 async def _aexit_without_suppressing(manager: AbstractAsyncContextManager[Any], *exc_info: Any) -> None:
-    """Exit a middleware and ignore its return value, as `_exit_without_suppressing()` does for a sync job."""
     await manager.__aexit__(*exc_info)

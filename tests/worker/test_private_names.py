@@ -97,7 +97,7 @@ def test_a_process_that_may_be_a_shared_server_is_not_taken_for_the_jobs(monkeyp
     since = time.monotonic() - 1
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE), monkeypatch.context() as patched:
         patched.delattr(server, name)
-        assert programs.children_of(threading.get_native_id(), since) == []
+        assert programs.started_by_thread(threading.get_native_id(), since) == []
     assert [name in message for message in warnings] == [True]
 
 

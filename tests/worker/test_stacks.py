@@ -262,7 +262,7 @@ def test_python_3_11_collects_no_garbage_while_it_lists_the_frames(monkeypatch):
         version_info=(3, 11, 2), _current_frames=lambda: collecting.append(gc.isenabled()) or {}
     )
     monkeypatch.setattr(sampling, "sys", old_python)
-    sampling._calls_by_thread(set())
+    sampling._stacks_by_thread(set())
     assert (collecting, gc.isenabled()) == ([False], True)
 
 
@@ -293,9 +293,9 @@ def test_python_3_11_collects_no_garbage_while_it_fetches_a_frame(monkeypatch, i
     monkeypatch.setattr(sampling, "sys", old_python)
     monkeypatch.setattr(sampling, "CoroutineType", Fetched)
     if in_coroutine:
-        calls = sampling._calls_of_coroutine(SimpleNamespace(get_coro=lambda: coroutine))
+        calls = sampling._stack_of_coroutine(SimpleNamespace(get_coro=lambda: coroutine))
     else:
-        calls = sampling._calls_by_thread({1})[1]
+        calls = sampling._stacks_by_thread({1})[1]
     assert [call.code for call in calls] == [hang.__code__]
     assert set(collecting) == {("fetched", False), ("dropped", True)}
 
