@@ -48,12 +48,12 @@ class BackgroundThreads:
 
     def __init__(self, health_of_pools: Iterable[ThreadHealth], on_trouble: Callable[[], None]) -> None:
         """
-        Prepare to follow the loops' threads, along with those that run jobs and stream handlers (`health_of_pools`).
+        `health_of_pools` covers the threads that run jobs and stream handlers.
 
         A thread that fails calls `on_trouble`, which wakes the main thread.
         """
         self._threads: dict[Loop, threading.Thread] = {}  # the loops that have started, in that order
-        self._outage = Outage()  # The loops share it, so that a database outage is reported once.
+        self._outage = Outage()
         self.troubles: list[str] = []  # as of the latest `check()`
 
         self._health_of_loops = ThreadHealth("background thread")
@@ -68,7 +68,6 @@ class BackgroundThreads:
                 continue
 
             loop.outage = self._outage  # The loops share it, so that a database outage is reported once.
-            # The thread runs the loop through `_health_of_loops.run()`, which records an exception that ends it.
             thread = threading.Thread(
                 target=self._health_of_loops.run, args=[loop.run], name=f"pgbus-{loop.part}", daemon=True
             )
@@ -91,7 +90,7 @@ class BackgroundThreads:
             thread.join(timeout)
 
     def stop_loop(self, loop: Loop, timeout: float) -> None:
-        """Stop one loop, and wait up to `timeout` seconds for its thread."""
+        """Stop one loop ahead of the others. Its thread may still be running after `timeout` seconds."""
         loop.stop()
         self._threads[loop].join(timeout)
 
@@ -119,10 +118,10 @@ class BackgroundThreads:
 
     @property
     def has_dead_loop(self) -> bool:
-        """Return whether the thread of any loop has died or could not start."""
+        """Return whether a loop's thread has died or could not start. The threads that run jobs do not count."""
         return self._health_of_loops.is_dead
 
     @property
     def was_start_refused(self) -> bool:
-        """Return whether the system has recently refused to start a thread."""
+        """Return whether the worker's row should show a shortage of threads, because one has recently failed to start."""
         return any(health.is_refused for health in self._health_records)

@@ -1,7 +1,7 @@
 """
 Keep a worker process from being ready if it cannot import a module that held tasks of its queues.
 
-Say a deploy brings a syntax error into `shop/tasks.py`. The new workers must fail their readiness probe, so that the old
+Say a deploy brings a syntax error into `shop/tasks.py`. The new workers must fail their health checks, so that the old
 ones are kept. A module that cannot be imported does not tell which queues its tasks use, so the process looks that up in
 what earlier releases of the project have stored.
 """
@@ -23,33 +23,33 @@ class BrokenModules:
 
     def __init__(self, plan: ProcessPlan, import_errors: Mapping[str, BaseException]) -> None:
         self._plan = plan
-        self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
-        self.names: set[str] = set()  # the modules that are known to be broken
-        self.unrun_jobs = 0  # how often this process has left a job waiting for the repair of its module
+        self._unchecked_errors = import_errors  # They count as broken until the stored releases show otherwise.
+        self.names: set[str] = set()
+        self.postponed_job_count = 0
         # These count as broken for good, because only a restart would declare their schedules and rules.
         self._broken_at_start: set[str] = set()
 
     def check(self) -> None:
         """Find the task modules that the failed imports affect. If none has failed, this runs no statement."""
-        if not self._unchecked:
+        if not self._unchecked_errors:
             return
 
-        # `_unchecked` has the import errors of the process's start, by module. A module is needed if it belongs to the
-        # same app as one of those, and an earlier release had tasks in it for a queue that this process serves.
-        affected_apps = [module.rpartition(".")[0] for module in self._unchecked]  # `shop` for `shop.tasks`
+        # A module is needed if it belongs to the same app as a failed import, and an earlier release had tasks in it for a
+        # queue that this process serves.
+        affected_apps = [module.rpartition(".")[0] for module in self._unchecked_errors]  # `shop` for `shop.tasks`
         for module, queues in task_modules.queues_by_module().items():
             is_needed = is_in_apps(module, affected_apps) and any(self._plan.serves(queue) for queue in queues)
             if not is_needed:
                 continue
 
             # Say `shop.tasks` has failed, but only imports the modules that have the tasks. Then try each of those.
-            error = self._unchecked.get(module) or _import_error(module)
+            error = self._unchecked_errors.get(module) or _import_error(module)
             if error:
                 self._broken_at_start.add(module)
                 self._add(module, describe_import_error(error))
 
         # The failed imports that have led to no needed module stop counting as broken.
-        self._unchecked = {}
+        self._unchecked_errors = {}
 
     def note(self, need: Need | None) -> None:
         """
@@ -58,20 +58,19 @@ class BrokenModules:
         `check()` misses a module that is imported only on first use, and a job whose caller has chosen another queue.
         """
         if need is not None and need.broken_module:
-            self.unrun_jobs += 1  # This makes a `--burst` exit with a failure.
+            self.postponed_job_count += 1  # This makes a `--burst` exit with a failure.
             self._add(need.broken_module, need.import_error)
 
     def note_success(self, task: str) -> None:
         """Learn from a job that has succeeded that its module can be imported again."""
-        # A module that was broken at the start stays so, because only a restart would declare its schedules and rules.
-        for module in self.names - self._broken_at_start:
+        for module in self.names - self._broken_at_start:  # Only a restart would declare their schedules and rules.
             if task.startswith(f"{module}."):
                 self.names.discard(module)
 
     def troubles(self) -> list[str]:
         """Return the reasons for `/ready`. They omit the errors, because that endpoint is public."""
         # An import that has failed at the start counts too, until `check()` has shown whether the process needs it.
-        return [f"cannot import {module}" for module in sorted({*self._unchecked, *self.names})]
+        return [f"cannot import {module}" for module in sorted({*self._unchecked_errors, *self.names})]
 
     def _add(self, module: str, error: str) -> None:
         if module not in self.names:

@@ -59,6 +59,14 @@ class PoolDefaults(NamedTuple):
     threads: int | None = None  # in all worker processes together
 
 
+class _Sizes(NamedTuple):
+    """The numbers of processes and threads that the user has chosen, by options or by settings."""
+
+    processes: int
+    threads: int | None  # the size of both pools in each process
+    concurrency: int | None  # `-c`, a total that the processes divide among them
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueGroupSpec:
     """One `;`-separated part of `--queues`: queue patterns, and the number of threads dedicated to them."""
@@ -104,7 +112,7 @@ class QueueGroupSpec:
         return rank - 1 if follows_other_wildcard else rank
 
     def serves(self, queue: str) -> bool:
-        """Return whether this group serves `queue`."""
+        """Return whether a pattern matches `queue` and no exclusion does. The queue need not exist."""
         return self.rank(queue) is not None
 
     def choose(self, known: Iterable[str]) -> list[str]:
@@ -157,7 +165,7 @@ class ProcessPlan:
     # should run but has not imported.
     known_groups: tuple[tuple[str, str], ...] = ()
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
-    declares: bool = True  # whether the process restores the subscriptions that an operator has removed
+    restores_subscriptions: bool = True  # those that an operator has removed
     project: Project | None = None  # how to set up Django; None uses only the settings module
     # Pipes that let only the first process do a start-up step that is needed once; see `stages.once_per_worker()`.
     tickets: dict[str, Connection] | None = None
@@ -185,7 +193,7 @@ class ProcessPlan:
 
     @property
     def threads(self) -> int:
-        """Return the total number of job threads in this process."""
+        """Return the number of job threads, without those that only wait for a child."""
         return sum(group.threads for group in self.queue_groups)
 
     @property
@@ -233,7 +241,7 @@ class ProcessPlan:
         return [pattern for pattern in specific_patterns if not any(_matches(pattern, queue) for queue in queues)]
 
     def serves(self, queue: str) -> bool:
-        """Return whether any queue group serves `queue`."""
+        """Return whether this process may claim jobs of `queue`. The queue need not exist."""
         return any(group.serves(queue) for group in self.queue_groups)
 
 
@@ -272,7 +280,7 @@ class WorkerPlan:
             raise ValueError(f"A worker name must have 1 to {MAX_NAME_LENGTH} characters, got {len(self.name)}.")
 
     def of_process(self, number: int) -> ProcessPlan:
-        """Return the configuration of one worker process. They are numbered from 0."""
+        """Return the plan for one of the `--processes`, which are numbered from 0. Only their queue groups differ."""
         return replace(self.process, queue_groups=self.shares[number]) if self.shares else self.process
 
 
@@ -315,67 +323,28 @@ def make_plan(
     """
     settings = get_settings()
 
-    # How many processes there are, and what Celery's options mean.
-    if pool == "solo":  # As in Celery, this pool runs one job at a time, and overrides -c.
-        threads = 1
-        concurrency = None
-        processes = processes or 1
-    if processes is None:
-        processes = 1 if reload else settings.PROCESSES
+    sizes = _choose_sizes(processes, threads, concurrency, is_solo=pool == "solo", reload=reload)
+
     if equal_queues is not None:
         if queues is not None:
             raise ValueError("-Q and --queues cannot be combined: use -Q to take turns, or --queues for a ranking.")
         queues = _queue_group_from_celery_names(equal_queues)
-    if concurrency is not None:
-        _check_concurrency(concurrency, threads, processes, settings.QUEUES if queues is None else queues)
-
-    # What the worker serves. Until it is parsed, `queues` of None stands for the setting QUEUES.
-    streams_only = streams is not None and queues is None and not events
-    if events:
-        queues = ANY_EVENT_QUEUE if queues is None else f"{queues}; {ANY_EVENT_QUEUE}"
-    if streams is None:
-        streams = settings.STREAMS if queues is None else ""
-    elif not any(_names(streams)):
-        raise ValueError("--streams must name at least one consumer group. Use STREAM/GROUP, STREAM or '*'.")
-
-    if health is None and settings.HEALTH_PORT is not None:
-        health = ("", settings.HEALTH_PORT)  # The empty host listens on every address.
-
-    # A THREADS that the project has set counts as `--threads`, and so overrides the sizes that a feature asks for.
-    if threads is None and concurrency is None and is_given("THREADS"):
-        threads = settings.THREADS
+    _check_concurrency(sizes, settings.QUEUES if queues is None else queues)
+    queues, streams = _queues_and_streams_to_serve(queues, streams, events=events)
 
     # Asking the features imports the project's tasks. The reloader has no children, and its first process must survive a
     # task module that cannot be imported.
-    hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
-    # The first feature that has an answer wins.
-    defaults = next(filter(None, (hook(pool) for hook in hooks)), pool_defaults or PoolDefaults())
+    defaults = pool_defaults or PoolDefaults()
+    if queues is not None and not reload:
+        defaults = _pool_defaults_of_features(pool) or defaults
     if pool:
         pool = CELERY_POOLS.get(pool, pool)
 
-    def queue_groups_of(process_number: int) -> tuple[QueueGroupSpec, ...]:
-        """Return the queue groups of one process, with the sizes for groups that have no count of their own."""
-        # `--threads` is the size of both pools in each process. Without it, the processes divide a total among them:
-        # `-c`, or else a feature's. A total of children does not apply to threads, which then use THREADS.
-        share = _share_of_process(concurrency or defaults.threads or defaults.children, process_number, processes)
-        if threads is not None:
-            group_threads = group_children = threads
-        else:
-            has_total_of_threads = concurrency or defaults.threads
-            group_threads = share if has_total_of_threads else settings.THREADS
-            group_children = share
-
-        groups = parse_queues(
-            settings.QUEUES if queues is None else queues,
-            threads=group_threads,
-            children=group_children,
-            excluded=excluded or "",
-        )
-        return tuple(replace(group, takes_turns=equal_queues is not None) for group in groups)
-
-    if processes < 1:
-        raise ValueError(f"A worker needs at least one process, got {processes}.")
-    shares = () if streams_only else tuple(map(queue_groups_of, range(processes)))
+    if sizes.processes < 1:
+        raise ValueError(f"A worker needs at least one process, got {sizes.processes}.")
+    shares: tuple[tuple[QueueGroupSpec, ...], ...] = ()
+    if queues is not None:
+        shares = _divide_among_processes(queues, excluded or "", sizes, defaults, takes_turns=equal_queues is not None)
 
     # A feature's tasks that run in children, such as Celery's, matter only to a worker that serves a task queue. It then
     # starts its children in advance, and may preload the project.
@@ -410,15 +379,77 @@ def make_plan(
 
     if preload is None:
         preload = not reload and _preloads_by_default(forks_tasks=forks_tasks)
+    if health is None and settings.HEALTH_PORT is not None:
+        health = ("", settings.HEALTH_PORT)  # The empty host listens on every address.
     return WorkerPlan(
         process=process,
         name=name or socket.gethostname()[:MAX_NAME_LENGTH],
-        processes=processes,
+        processes=sizes.processes,
         preload=preload,
         shares=shares,
         health=health,
         time_limit=time_limit,
     )
+
+
+def _choose_sizes(
+    processes: int | None, threads: int | None, concurrency: int | None, *, is_solo: bool, reload: bool
+) -> _Sizes:
+    """Complete the options `--processes`, `--threads` and `-c` from the settings."""
+    if is_solo:  # As in Celery, `--pool solo` runs one job at a time, and overrides -c.
+        return _Sizes(processes=processes or 1, threads=1, concurrency=None)
+
+    settings = get_settings()
+    if processes is None:
+        processes = 1 if reload else settings.PROCESSES
+    # A THREADS that the project has set counts as `--threads`, and so overrides the sizes that a feature asks for.
+    if threads is None and concurrency is None and is_given("THREADS"):
+        threads = settings.THREADS
+    return _Sizes(processes, threads, concurrency)
+
+
+def _queues_and_streams_to_serve(queues: str | None, streams: str | None, *, events: bool) -> tuple[str | None, str]:
+    """
+    Return the values of `--queues` and `--streams`. The first is None if the worker only consumes streams.
+
+    A user who names any work gets only that work, so the settings apply only if none of the options is given.
+    """
+    if events:
+        queues = ANY_EVENT_QUEUE if queues is None else f"{queues}; {ANY_EVENT_QUEUE}"
+    if queues is None and streams is None:
+        settings = get_settings()
+        return settings.QUEUES, settings.STREAMS
+
+    if streams is not None and not any(_split_at_commas(streams)):
+        raise ValueError("--streams must name at least one consumer group. Use STREAM/GROUP, STREAM or '*'.")
+    return queues, streams or ""
+
+
+def _pool_defaults_of_features(pool: str | None) -> PoolDefaults | None:
+    """Return the answer of the first feature that has one. `pool` is `--pool`, and may be one of Celery's names."""
+    answers = (hook(pool) for hook in features.attributes("planning", "pool_defaults"))
+    return next(filter(None, answers), None)
+
+
+def _divide_among_processes(
+    queues: str, excluded: str, sizes: _Sizes, defaults: PoolDefaults, *, takes_turns: bool
+) -> tuple[tuple[QueueGroupSpec, ...], ...]:
+    """Return the queue groups of each process. The sizes apply to the groups that have no count of their own."""
+    total_threads = sizes.concurrency or defaults.threads
+    shares = []
+    for number in range(sizes.processes):
+        share = _share_of_process(total_threads or defaults.children, number, sizes.processes)
+        if sizes.threads is not None:
+            threads = children = sizes.threads
+        elif total_threads:
+            threads = children = share
+        else:  # A feature's total of children, or the number of CPUs, does not apply to threads.
+            threads = get_settings().THREADS
+            children = share
+
+        groups = parse_queues(queues, threads=threads, children=children, excluded=excluded)
+        shares.append(tuple(replace(group, takes_turns=takes_turns) for group in groups))
+    return tuple(shares)
 
 
 def _share_of_process(total: int | None, process_number: int, processes: int) -> int:
@@ -429,11 +460,11 @@ def _share_of_process(total: int | None, process_number: int, processes: int) ->
     return max(1, len(range(process_number, total, processes)))
 
 
-def _child_limit(given: int | None, default: int | None) -> int | None:
+def _child_limit(option: int | None, default: int | None) -> int | None:
     """Return a limit for each child, or None for no limit. An option of 0 turns the default off."""
-    if given is None:
+    if option is None:
         return default
-    return given or None
+    return option or None
 
 
 def _preloads_by_default(*, forks_tasks: bool) -> bool:
@@ -446,7 +477,7 @@ def _preloads_by_default(*, forks_tasks: bool) -> bool:
 
 def _queue_group_from_celery_names(text: str) -> str:
     """Return the `--queues` value for the names in `-Q`, each of them once."""
-    queues = dict.fromkeys(_celery_queue(name) for name in _names(text))
+    queues = dict.fromkeys(_celery_queue(name) for name in _split_at_commas(text))
     if not queues:
         raise ValueError("-Q must name at least one queue. Drop it to serve all queues.")
     return ",".join(queues)
@@ -459,14 +490,16 @@ def _celery_queue(name: str) -> str:
     return check_name(name)
 
 
-def _check_concurrency(concurrency: int, threads: int | None, processes: int, queues: str) -> None:
-    """Raise ValueError unless `-c`, which is a total for the whole worker, can be divided among its processes."""
-    if threads is not None:
+def _check_concurrency(sizes: _Sizes, queues: str) -> None:
+    """Raise ValueError if `-c`, which is a total for the whole worker, cannot be divided among its processes."""
+    if sizes.concurrency is None:
+        return
+    if sizes.threads is not None:
         raise ValueError("-c and --threads cannot be combined: -c is the total, and --threads is for each process.")
     if ":" in queues or ";" in queues:
         raise ValueError(f"-c needs one queue group without a count, got {queues!r}. Drop -c, or name queues with -Q.")
-    if concurrency < processes:
-        raise ValueError(f"-c must be at least the number of processes ({processes}), got {concurrency}.")
+    if sizes.concurrency < sizes.processes:
+        raise ValueError(f"-c must be at least the number of processes ({sizes.processes}), got {sizes.concurrency}.")
 
 
 def parse_queues(text: str, *, threads: int, children: int = 1, excluded: str = "") -> tuple[QueueGroupSpec, ...]:
@@ -475,7 +508,7 @@ def parse_queues(text: str, *, threads: int, children: int = 1, excluded: str = 
 
     `threads` and `children` apply to groups without a count. The queues in `excluded` are excluded from every group.
     """
-    always_excluded = tuple(_pattern(name) for name in _names(excluded))
+    always_excluded = tuple(_check_pattern(name) for name in _split_at_commas(excluded))
     queue_groups = [
         _parse_queue_group(part, threads=threads, children=children, always_excluded=always_excluded)
         for part in text.split(";")
@@ -497,8 +530,8 @@ def _parse_queue_group(part: str, *, threads: int, children: int, always_exclude
 
     queues: list[str] = []
     exclusions = list(always_excluded)
-    for name in _names(names):
-        pattern = _pattern(name.removeprefix("!"))
+    for name in _split_at_commas(names):
+        pattern = _check_pattern(name.removeprefix("!"))
         if name.startswith("!"):
             exclusions.append(pattern)
         elif pattern in queues:
@@ -508,7 +541,7 @@ def _parse_queue_group(part: str, *, threads: int, children: int, always_exclude
     if not queues:
         raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
 
-    count = _threads(count_text, part) if colon else None
+    count = _parse_count(count_text, part) if colon else None
     return QueueGroupSpec(
         queues=tuple(queues),
         threads=threads if count is None else count,
@@ -521,7 +554,7 @@ def _parse_queue_group(part: str, *, threads: int, children: int, always_exclude
 def parse_streams(text: str) -> tuple[str, ...]:
     """Parse a `--streams` value into STREAM/GROUP patterns, or raise ValueError. STREAM alone means all its groups."""
     patterns = []
-    for name in _names(text):
+    for name in _split_at_commas(text):
         stream, slash, group = name.partition("/")
         has_empty_part = not stream or (slash and not group)
         if has_empty_part or "/" in group:
@@ -532,35 +565,31 @@ def parse_streams(text: str) -> tuple[str, ...]:
 
 def parse_inboxes(text: str) -> tuple[str, ...]:
     """Parse an `--inboxes` value into names of inboxes, or raise ValueError. `*` means all, and "" none."""
-    known = get_config().inboxes
-    names = tuple(dict.fromkeys(_names(text)))
+    inboxes = get_config().inboxes
+    names = tuple(dict.fromkeys(_split_at_commas(text)))
     for name in names:
-        if name != ANY and name not in known:
-            raise ValueError(f"PGBUS['INBOXES'] has no inbox {name!r}. Configured: {', '.join(known) or 'none'}.")
-    return tuple(known) if ANY in names else names
+        if name != ANY and name not in inboxes:
+            raise ValueError(f"PGBUS['INBOXES'] has no inbox {name!r}. Configured: {', '.join(inboxes) or 'none'}.")
+    return tuple(inboxes) if ANY in names else names
 
 
-def _names(text: str) -> Iterator[str]:
-    """Return the items of a comma-separated list, without spaces and empty items."""
+def _split_at_commas(text: str) -> Iterator[str]:
     return (name for raw in text.split(",") if (name := raw.strip()))
 
 
-def _pattern(name: str) -> str:
-    """Return `name` if it is a valid queue name or a prefix with `*`, and raise ValueError if not."""
+def _check_pattern(name: str) -> str:
     if ANY in name[:-1]:
         raise ValueError(f"Invalid queue pattern {name!r}: '*' is allowed only at the end.")
 
-    is_bare_wildcard = name.removeprefix(EVENT_QUEUE) == ANY  # `*` or `@*`
-    if not is_bare_wildcard:
-        plain = check_name(name.removeprefix(EVENT_QUEUE).removesuffix(ANY))
-        if plain.startswith(EVENT_QUEUE):
+    if name not in {ANY, ANY_EVENT_QUEUE}:
+        bare_name = check_name(name.removeprefix(EVENT_QUEUE).removesuffix(ANY))
+        if bare_name.startswith(EVENT_QUEUE):
             raise ValueError(f"Invalid queue name {name!r}: it begins with more than one {EVENT_QUEUE}.")
     return name
 
 
-def _threads(number: str, part: str) -> int:
-    """Parse the count after a queue group's colon, or raise ValueError. `part` is the whole group, for the message."""
-    digits = number.strip()
+def _parse_count(count_text: str, part: str) -> int:
+    digits = count_text.strip()
     if not (digits.isascii() and digits.isdigit()):
         raise ValueError(f"Invalid queue group {part.strip()!r}: expected a thread count after ':', got {digits!r}.")
     return int(digits)

@@ -11,8 +11,10 @@ from pathlib import Path, PurePath
 
 def usable_cpus(root: Path = Path("/")) -> int:
     """Return the number of CPUs that the affinity mask and the cgroups allow, rounded up."""
-    has_affinity_mask = hasattr(os, "sched_getaffinity")  # macOS has none.
-    cpus = len(os.sched_getaffinity(0)) if has_affinity_mask else os.cpu_count() or 1
+    if hasattr(os, "sched_getaffinity"):  # noqa: SIM108  (macOS lacks it.)
+        cpus = len(os.sched_getaffinity(0))
+    else:
+        cpus = os.cpu_count() or 1
     return min([cpus, *_quotas(root)])
 
 

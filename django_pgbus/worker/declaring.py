@@ -48,7 +48,7 @@ class Declarer:
         self._first_heartbeat = first_heartbeat
         self._wake_heartbeat = wake_heartbeat
         # False in a process that replaces one which has already stored the subscriptions.
-        self._restores_removed_subscriptions = plan.declares
+        self._restores_removed_subscriptions = plan.restores_subscriptions
         self.must_check_queue_names = False  # The main thread sets this in one process of each `runworker`.
 
     def declare(self) -> int:
@@ -59,7 +59,7 @@ class Declarer:
         # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names
         # the release, and the sweep that reconciles the subscriptions adds those of this release.
         self._first_heartbeat.wait(FIRST_BEAT_SECONDS)
-        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())  # `count()` runs the UPDATE.
+        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
 
         # Say an app's `tasks` module could not be imported at this process's start, which keeps the process from being
         # ready. Earlier releases have stored the queues of that module's tasks. If this process serves none of them, it
@@ -71,7 +71,7 @@ class Declarer:
         # this process's replacement may do so, which is why the supervisor is told.
         subscription_count = subscriptions.declare_at_start(rebinds=self._restores_removed_subscriptions)
         self._restores_removed_subscriptions = False
-        self._reporter.declared()
+        self._reporter.subscriptions_stored()
 
         # Warn once of names in `--queues` that nothing uses. That needs a connection, which the main thread lacks.
         if self.must_check_queue_names:

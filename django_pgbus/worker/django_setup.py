@@ -32,10 +32,8 @@ from django.db import connections
 from django_pgbus.conf import database_alias
 from django_pgbus.worker import under_test
 
-MEMORY_MAIL: Final = "django.core.mail.backends.locmem.EmailBackend"
-# The DATABASES keys that the supervisor sends to its worker processes only in tests. Outside tests, each process reads
-# them from the settings, because credentials may have been rotated.
-ADDRESS: Final = ("HOST", "PORT", "USER", "PASSWORD")
+LOCMEM_EMAIL_BACKEND: Final = "django.core.mail.backends.locmem.EmailBackend"
+SERVER_KEYS: Final = ("HOST", "PORT", "USER", "PASSWORD")
 
 # True while `set_up()` reruns the entry point: `manage.py`, or whichever script or module has started `runworker`.
 _running_entry_point = False
@@ -48,7 +46,7 @@ class Project:
     script: str | None = None  # path of the script that started the worker, usually manage.py
     module: str | None = None  # name of the module instead, if the worker was started with `python -m`
     databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)  # parts of DATABASES, by alias
-    forbidden: tuple[str, ...] = ()  # database aliases that the process must not connect to
+    forbidden_aliases: tuple[str, ...] = ()
     # Each setting is pickled separately, because unpickling a value may import code that needs the settings.
     configured: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `settings.configure()`
     overridden: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `override_settings()`
@@ -73,9 +71,9 @@ def describe(*, from_command_line: bool) -> Project:
 
     configured, overridden = _settings_set_in_code()
 
-    # A test may also have changed the server and its credentials (`ADDRESS`). Outside tests, each process reads those
-    # from the settings, because the credentials may have been rotated.
-    database_keys = ("NAME", *ADDRESS) if for_test else ("NAME",)
+    # A test may also have changed the server and its credentials. Outside tests, each process reads those from the
+    # settings, because the credentials may have been rotated.
+    database_keys = ("NAME", *SERVER_KEYS) if for_test else ("NAME",)
     return Project(
         script=script,
         module=module,
@@ -83,7 +81,7 @@ def describe(*, from_command_line: bool) -> Project:
             alias: {key: connections[alias].settings_dict[key] for key in database_keys} for alias in connections
         },
         # Under a test, the worker must not connect to an alias that has no test database, and so has real data.
-        forbidden=tuple(under_test.real_aliases()) if for_test else (),
+        forbidden_aliases=tuple(under_test.real_aliases()) if for_test else (),
         configured={} if script or module else _pickled(configured),  # The entry point configures them again.
         # Like the test itself, its jobs keep their emails in memory, unless the test has overridden that.
         overridden=_pickled({**_test_mail(), **overridden}) if for_test else {},
@@ -121,14 +119,13 @@ def _test_mail() -> dict[str, Any]:
     """Return the settings that Django's test runner uses to stop emails from being sent."""
     mailers = getattr(settings, "MAILERS", None) if django.VERSION >= (6, 1) else None
     if mailers is not None:
-        return {"MAILERS": {alias: {"BACKEND": MEMORY_MAIL} for alias in mailers}}
-    return {"EMAIL_BACKEND": MEMORY_MAIL}
+        return {"MAILERS": {alias: {"BACKEND": LOCMEM_EMAIL_BACKEND} for alias in mailers}}
+    return {"EMAIL_BACKEND": LOCMEM_EMAIL_BACKEND}
 
 
 def _pickled(values: dict[str, Any]) -> dict[str, bytes]:
-    """Pickle each setting in `values`, and leave out the names that are not in upper case and so are no settings."""
     pickled = {}
-    for name in filter(str.isupper, values):
+    for name in filter(str.isupper, values):  # The other names are no settings.
         try:
             pickled[name] = pickle.dumps(values[name])
         except Exception as error:
@@ -140,7 +137,7 @@ def _pickled(values: dict[str, Any]) -> dict[str, bytes]:
 
 
 def set_up(project: Project | None) -> None:
-    """Set up Django in a worker process."""
+    """Set up Django in a worker process, which runs the project's code. Without `project`, use the settings module."""
     project = project or Project()
     if not settings.configured:
         _load_settings(project)
@@ -153,7 +150,7 @@ def set_up(project: Project | None) -> None:
 
     for alias, values in project.databases.items():
         _use_supervisors_database(alias, values)
-    under_test.forbid(project.forbidden)  # Under a test, connecting to an alias without a test database raises.
+    under_test.forbid(project.forbidden_aliases)
 
     if not apps.ready:  # A rerun of `manage.py` has set Django up already.
         django.setup()
@@ -206,7 +203,7 @@ def _run_entry_point(project: Project) -> bool:
 
 
 def leave_entry_point() -> None:
-    """If `set_up` is rerunning `manage.py`, abort the script by raising an exception. Otherwise do nothing."""
+    """Keep a rerun of `manage.py` from starting a second worker. `runworker` calls this before it does anything else."""
     if _running_entry_point:
         raise _EntryPointReached
 
@@ -226,12 +223,12 @@ def use_database(alias: str) -> None:
 @contextmanager
 def restoring_database() -> Iterator[None]:
     """Undo `use_database()` at the end of the block, so that the routers choose the alias again if they did before."""
-    before = getattr(settings, "PGBUS", None)
+    previous_setting = getattr(settings, "PGBUS", None)
     try:
         yield
     finally:
-        if getattr(settings, "PGBUS", None) is not before:
-            _replace_setting(before or {})
+        if getattr(settings, "PGBUS", None) is not previous_setting:
+            _replace_setting(previous_setting or {})
 
 
 def _replace_setting(value: dict[str, Any]) -> None:

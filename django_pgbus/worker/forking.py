@@ -45,7 +45,7 @@ LOCAL_QUEUES: Final = (queue.Queue, queue.SimpleQueue)
 SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)
 NETWORK_HANDLERS: Final = (SocketHandler, SysLogHandler)
 REDIS_MODULES: Final = ("redis.connection", "valkey.connection")  # Each has a `ConnectionPool`.
-STANDARD_DESCRIPTORS: Final = (0, 1, 2)  # standard input, output and error
+STANDARD_DESCRIPTORS: Final = (0, 1, 2)
 
 # The objects that `_instances()` has found, by id. A preloaded process could not find these again, because
 # `gc.get_objects()` leaves out what `gc.freeze()` has frozen.
@@ -56,7 +56,7 @@ class OpenSocket(NamedTuple):
     """A connection to a server. Two processes that used it would read each other's replies."""
 
     descriptor: int
-    identity: os.stat_result  # shows later whether the descriptor is still this socket, or has been reused
+    file_status: os.stat_result  # shows later whether the descriptor is still this socket, or has been reused
     address: str  # the server's, for a warning
 
 
@@ -71,7 +71,7 @@ class Inherited:
 
     @property
     def addresses(self) -> list[str]:
-        """Return the servers to which the parent was connected."""
+        """Return each server once, for the warning about connections that were opened on import."""
         return sorted({open_socket.address for open_socket in self.sockets})
 
     def lost_threads(self, in_fork: Counter[str]) -> list[str]:
@@ -127,7 +127,7 @@ def fork() -> int:
     """Do as `os.fork()`, without Python's warning about other threads. `Inherited.lost_threads()` is more exact."""
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         pid = os.fork()
-    if pid == 0:  # This is the fork.
+    if pid == 0:
         renew_datadog_exporter()
     return pid
 
@@ -195,20 +195,20 @@ def open_sockets() -> list[OpenSocket]:
     sockets = []
     for descriptor in descriptors:
         with contextlib.suppress(OSError):  # It is no socket, or is not connected.
-            identity = os.fstat(descriptor)
+            file_status = os.fstat(descriptor)
             # Standard output can be a socket too, as under systemd. A fork must keep that one, and any duplicate of it.
-            if any(_refers_to(standard, identity) for standard in STANDARD_DESCRIPTORS):
+            if any(_is_open_as(standard, file_status) for standard in STANDARD_DESCRIPTORS):
                 continue
             if address := _server_address(descriptor):
-                sockets.append(OpenSocket(descriptor, identity, address))
+                sockets.append(OpenSocket(descriptor, file_status, address))
     return sockets
 
 
 def disconnect(sockets: Iterable[OpenSocket]) -> None:
     """In a fork, make these connections look as if their servers had closed them. The parent's stay open."""
-    for descriptor, identity, _ in sockets:
+    for descriptor, file_status, _ in sockets:
         # Skip a socket that its client's own fork hook has closed. The number may belong to a new connection by now.
-        if not _refers_to(descriptor, identity):
+        if not _is_open_as(descriptor, file_status):
             continue
 
         # The client still has the descriptor's number, so do not free it. Put a socket without a peer in its place.
@@ -217,10 +217,9 @@ def disconnect(sockets: Iterable[OpenSocket]) -> None:
             os.dup2(replacement.fileno(), descriptor, inheritable=False)
 
 
-def _refers_to(descriptor: int, identity: os.stat_result) -> bool:
-    """Return whether a descriptor is open, and is the file or socket for which `os.fstat()` has returned `identity`."""
+def _is_open_as(descriptor: int, file_status: os.stat_result) -> bool:
     try:
-        return os.path.samestat(os.fstat(descriptor), identity)
+        return os.path.samestat(os.fstat(descriptor), file_status)
     except OSError:
         return False
 
@@ -234,8 +233,8 @@ def _server_address(descriptor: int) -> str | None:
     # SOCK_NONBLOCK keeps Python from applying its default timeout to the socket.
     wrapper = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=descriptor)
     try:
-        is_stream = wrapper.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) == socket.SOCK_STREAM
-        if not is_stream:  # Datagrams, as for StatsD, do not get mixed up between processes.
+        # Datagrams, as for StatsD, do not get mixed up between processes.
+        if wrapper.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) != socket.SOCK_STREAM:
             return None
         peer = wrapper.getpeername()
     finally:

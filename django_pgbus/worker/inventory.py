@@ -33,7 +33,7 @@ MAX_ROWS: Final = 10_000  # read from each table to learn which queues are in us
 
 def announce_code() -> None:
     """Send the `code_loaded` signal, with a one-line description of each task, handler and schedule."""
-    tasks = {path: f"queue {queue}" for path, queue in _task_queues().items()}
+    tasks = {path: f"queue {queue}" for path, queue in _queues_by_task_path().items()}
     for describe_tasks in features.attributes("inventory", "tasks"):  # Celery's tasks, for example
         tasks |= describe_tasks()
 
@@ -54,27 +54,24 @@ def announce_code() -> None:
 def report_unused_queues(plan: ProcessPlan) -> None:
     """Send `queue_unused` for each name or prefix in `--queues` that neither the code nor the database knows."""
     # With no queue to match, every pattern is unmatched, except `*` and `@*`, which are never reported.
-    has_only_wildcards = not plan.unmatched_queues(())
-    if has_only_wildcards:
+    if not plan.unmatched_queues(()):
         return
 
     # Ask the database only about names that the code does not explain. Its queues may be chosen at run time.
-    used = _queues_in_code()
-    if not plan.unmatched_queues(used):
+    used_queues = _queues_in_code_and_settings()
+    if not plan.unmatched_queues(used_queues):
         return
     try:
-        # Add the queues that the database has seen, and those that a stored schedule or subscription will fill.
-        used.update(stats.names(MAX_ROWS))
-        used.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS))
+        used_queues.update(stats.names(MAX_ROWS))
+        used_queues.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS))
     except DatabaseError:  # The warning could be wrong, and the worker's threads report an outage themselves.
         return
 
-    for pattern in plan.unmatched_queues(used):
-        signals.queue_unused.send_robust(sender=None, queue=pattern, nearest=_nearest(pattern, used))
+    for pattern in plan.unmatched_queues(used_queues):
+        signals.queue_unused.send_robust(sender=None, queue=pattern, nearest=_nearest(pattern, used_queues))
 
 
-def _task_queues() -> dict[str, str]:
-    """Return the queue of each of the project's imported tasks, by path."""
+def _queues_by_task_path() -> dict[str, str]:
     queues = {}
     for path, module in list(task_modules.items()):
         # A module whose import failed halfway has registered tasks too. Looking them up would run it again.
@@ -87,9 +84,8 @@ def _task_queues() -> dict[str, str]:
     return queues
 
 
-def _queues_in_code() -> set[str]:
-    """Return the queues that the code and the settings name."""
-    queues = set(_task_queues().values())
+def _queues_in_code_and_settings() -> set[str]:
+    queues = set(_queues_by_task_path().values())
     queues.update(handler.queue for handler in list(handlers.values()))
     queues.update(schedule.target.queue for schedule in registry.definitions() if schedule.target.queue)
 

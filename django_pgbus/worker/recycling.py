@@ -18,7 +18,7 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.worker.config import ProcessPlan
 
 # Shorten the age limit by up to this fraction, so that processes that started together do not all exit together.
-JITTER: Final = 0.1
+AGE_JITTER: Final = 0.1
 MEBIBYTE: Final = 1 << 20
 
 
@@ -28,7 +28,7 @@ class JobBudget:
     def __init__(self, size: int, held: HeldDeliveries, on_spent: Callable[[], None]) -> None:
         """Allow `size` jobs. The thread that starts the last of them calls `on_spent`."""
         self.size = size
-        self.left = size  # how many more jobs may start
+        self.left = size
         self._held = held
         self._on_spent = on_spent
         self._lock = threading.Lock()
@@ -61,14 +61,13 @@ def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, 
         return f"{jobs} jobs done"
     if plan.max_memory is not None and memory >= plan.max_memory:
         return f"{memory / MEBIBYTE:.0f} MiB of memory in use"
-    if plan.max_age is not None and age >= plan.max_age * (1 - JITTER * spread):
+    if plan.max_age is not None and age >= plan.max_age * (1 - AGE_JITTER * spread):
         return f"{age:.0f} s old"
     return None
 
 
 def resident_memory() -> int:
     """Return this process's resident memory in bytes. Without /proc, return its peak memory instead."""
-    # The result is 0 without /proc.
     if memory := resident_memory_of("self"):
         return memory
 

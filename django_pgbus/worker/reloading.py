@@ -1,14 +1,12 @@
 """
 `runworker --reload`: a single worker process that restarts when code changes. For development only.
 
-The first process runs the same command again as its child, and requeues the jobs that the child holds when it exits. It
-also watches the project's source files. Django's autoreloader alone would not do: it misses modules that failed to
-import, and it exits if `django.setup()` fails in any command but `runserver`.
+The *first process* runs the same command again as the *reloaded process*, and requeues the jobs that this one holds when it
+exits. It also watches the project's source files. Django's autoreloader alone would not do: it misses modules that failed
+to import, and it exits if `django.setup()` fails in any command but `runserver`.
 
-In the child, Django's autoreloader watches all other files, such as libraries and templates. It owns the main thread and
-the signal handlers, so the worker runs in another thread, without a supervisor or a health endpoint.
-
-In this module, *the child* always means that second process. It has nothing to do with the process pool.
+In the reloaded process, Django's autoreloader watches all other files, such as libraries and templates. It owns the main
+thread and the signal handlers, so the worker runs in another thread, without a supervisor or a health endpoint.
 """
 
 from __future__ import annotations
@@ -43,30 +41,29 @@ from django_pgbus.worker.supervisor.exit_codes import RECYCLE, THREAD_FAILED, Ex
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
 from django_pgbus.worker.supervisor.worker_process import MAIN
 
-WORKER_VARIABLE: Final = "PGBUS_RELOADED_WORKER"  # the child's worker id
+WORKER_ID_VARIABLE: Final = "PGBUS_RELOADED_WORKER"
 RELOAD_CODE: Final = 3  # the exit code with which Django's autoreloader asks for a restart
 WATCH_SECONDS: Final = 0.5  # the time between two searches for changed files
 DRAIN_SECONDS: Final = 2.0  # how long running jobs may take to finish before a restart
 CANCEL_SECONDS: Final = 1.0  # how long async jobs then have to react to their cancellation
-# How long the first process waits for a stopping child: its two waits above, and the time to flush its output.
+# How long the first process waits for the reloaded one to stop: the two waits above, and the time to flush its output.
 KILL_AFTER_SECONDS: Final = DRAIN_SECONDS + CANCEL_SECONDS + 2.0
 
 
 def is_reloaded_process() -> bool:
-    """Return whether this process was started by the first process of `runworker --reload`."""
-    return WORKER_VARIABLE in os.environ
+    """Return False in the first process, and in any worker without `--reload`."""
+    return WORKER_ID_VARIABLE in os.environ
 
 
 def work(plan: WorkerPlan) -> int:
     """Run the worker until it is stopped, and return the exit code."""
     if is_reloaded_process():
-        return _work_as_child(plan, uuid.UUID(os.environ[WORKER_VARIABLE]))
+        return _work_under_autoreloader(plan, uuid.UUID(os.environ[WORKER_ID_VARIABLE]))
 
     with contextlib.closing(ShutdownRequests()) as shutdown:
         shutdown.install()
         while shutdown.stage == ShutdownStage.RUN:
-            needs_restart = _run_child(shutdown)
-            if not needs_restart:
+            if not _run_reloaded_process(shutdown):
                 break
     return 0
 
@@ -102,34 +99,33 @@ def source_files() -> dict[Path, int]:
 # --- the first process ----------------------------------------------------------------------------------------
 
 
-def _run_child(shutdown: ShutdownRequests) -> bool:
-    """Run one child, and return whether to start another. If the child fails, wait for a change first."""
-    times_at_start = source_files()  # Read them first, to notice a change while the child starts.
+def _run_reloaded_process(shutdown: ShutdownRequests) -> bool:
+    """Return whether to start another process after this one. If this one fails, wait for a change first."""
+    times_at_start = source_files()  # Read them first, to notice a change while the process starts.
     worker_id = uuid.uuid4()
-    # The first variable makes Django's autoreloader watch files in the child, instead of starting a child of its own.
-    environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true", WORKER_VARIABLE: str(worker_id)}
-    child = subprocess.Popen(autoreload.get_child_arguments(), env=environment, close_fds=False)
+    # The first variable makes Django's autoreloader watch files in that process, instead of starting yet another.
+    environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true", WORKER_ID_VARIABLE: str(worker_id)}
+    process = subprocess.Popen(autoreload.get_child_arguments(), env=environment, close_fds=False)
 
     try:
-        while (exit_code := child.poll()) is None:
-            # If the reason is a stop request, the caller sees that and starts no other child.
-            if _wait_for_change(times_at_start, shutdown):
+        while (exit_code := process.poll()) is None:
+            # If the reason is a stop request, the caller sees that and starts no other process.
+            if _wait_for_change_or_stop(times_at_start, shutdown):
                 return True
     finally:
-        _stop(child)
+        _stop(process)
         _requeue(worker_id)
 
-    # The child has exited by itself. After a syntax error, for example, a restart is useless until a file is saved.
-    has_failed = exit_code not in {0, RELOAD_CODE}
-    if has_failed and shutdown.stage == ShutdownStage.RUN:
+    # The process has exited by itself. After a syntax error, for example, a restart is useless until a file is saved.
+    if exit_code not in {0, RELOAD_CODE} and shutdown.stage == ShutdownStage.RUN:
         sys.stderr.write(f"The worker exited with code {exit_code}. It restarts when you save a Python file.\n")
-        while not _wait_for_change(times_at_start, shutdown):
+        while not _wait_for_change_or_stop(times_at_start, shutdown):
             pass
-    return exit_code != 0  # 0 means that the child was told to stop.
+    return exit_code != 0  # 0 means that the process was told to stop.
 
 
-def _wait_for_change(times_at_start: dict[Path, int], shutdown: ShutdownRequests) -> bool:
-    """Wait briefly, and return whether a source file has changed or a stop was requested."""
+def _wait_for_change_or_stop(times_at_start: dict[Path, int], shutdown: ShutdownRequests) -> bool:
+    """Return False if neither has come within `WATCH_SECONDS`."""
     if shutdown.wait(WATCH_SECONDS) > ShutdownStage.RUN:
         return True
 
@@ -140,22 +136,22 @@ def _wait_for_change(times_at_start: dict[Path, int], shutdown: ShutdownRequests
     return bool(differences)
 
 
-def _stop(child: subprocess.Popen[bytes]) -> None:
-    child.terminate()
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    process.terminate()
     try:
-        child.wait(KILL_AFTER_SECONDS)
+        process.wait(KILL_AFTER_SECONDS)
     except subprocess.TimeoutExpired:
-        child.kill()
-        child.wait()
-    autoreload.ensure_echo_on()  # The child may have been stopped in a debugger.
+        process.kill()
+        process.wait()
+    autoreload.ensure_echo_on()  # The process may have been stopped in a debugger.
 
 
 def _requeue(worker: uuid.UUID) -> None:
-    """Requeue the jobs of a child that has exited, without counting an attempt."""
+    """Requeue the jobs of a process that has exited, without counting an attempt."""
     repairs = DatabaseRepairs()
     try:
-        # This process does not know which jobs the child held, so the repair finds them by the worker's id.
-        Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).carry_out(repairs)
+        # The first process does not know which jobs were held, so the repair finds them by the worker's id.
+        Repair(exit_reason=ExitReason.STOPPED, worker=worker, held=[]).carry_out(repairs)
     except Error as error:  # No job is lost: the leases will expire.
         if sqlstate(error) not in UNDEFINED_OBJECT_SQLSTATES:  # Before `migrate`, there are no jobs to requeue.
             signals.loop_failed.send_robust(sender=None, part="reloader", exception=error)
@@ -163,10 +159,10 @@ def _requeue(worker: uuid.UUID) -> None:
         repairs.disconnect()
 
 
-# --- the child ------------------------------------------------------------------------------------------------
+# --- the reloaded process --------------------------------------------------------------------------------------
 
 
-def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
+def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
     """Run the worker under Django's autoreloader, which raises SystemExit on a change or SIGTERM and returns on Ctrl-C."""
     parent_pid = os.getppid()
     watched_by_parent = source_files()
@@ -178,14 +174,13 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
 
     def run_worker() -> None:
         worker_threads.append(threading.current_thread())
-        threading.Thread(target=_stop_with, args=[parent_pid], name="pgbus-orphan-watch", daemon=True).start()
+        threading.Thread(target=_stop_when_orphaned, args=[parent_pid], name="pgbus-orphan-watch", daemon=True).start()
 
         shutdown = shutdown_requests()
         with contextlib.suppress(Error):  # The worker's threads report a database error, and keep trying.
             wait_for_migrations(shutdown, seconds=math.inf)
         if shutdown.stage == ShutdownStage.RUN:
-            # `MAIN` is the main function of a worker process. The two Nones say that there is no supervisor.
-            code = import_string(MAIN)(plan.process, worker, None, None, plan.name)
+            code = import_string(MAIN)(plan.process, worker, supervisor=None, reports=None, name=plan.name)
             # Django's autoreloader would keep the process alive without a worker.
             if code == RECYCLE:
                 console.exit_now(RELOAD_CODE)
@@ -220,8 +215,8 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
     return code
 
 
-def _stop_with(parent: int) -> None:
-    """Stop this process when its parent has been killed, because it would go on running jobs with old code."""
-    while os.getppid() == parent:
+def _stop_when_orphaned(parent_pid: int) -> None:
+    """Without the first process, nothing would restart this one, and it would go on running jobs with old code."""
+    while os.getppid() == parent_pid:
         time.sleep(WATCH_SECONDS)
     os.kill(os.getpid(), signal.SIGTERM)

@@ -40,7 +40,7 @@ def work(plan: WorkerPlan) -> int:
     The process's signal handlers are replaced until this returns. Raise `CannotStart` if the worker fails to start.
     """
     try:
-        # Check that the private names of other libraries on which a worker relies still exist.
+        # An upgrade of another library may have removed a private name on which a worker relies.
         internals.require(*internals.REQUIRED_BY_WORKER)
         project = _prepare_project(plan)
     except ImproperlyConfigured as error:
@@ -63,8 +63,7 @@ def _prepare_project(plan: WorkerPlan) -> django_setup.Project | None:
         return django_setup.describe(from_command_line=plan.from_command_line)
 
     # If a test has started this command, the worker must use the test's databases, and must not touch any real one.
-    is_started_by_test = under_test.adopt_test_databases()
-    if is_started_by_test:
+    if under_test.adopt_test_databases():
         under_test.forbid(under_test.real_aliases())
     return None
 
@@ -79,7 +78,7 @@ def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
         start_failures = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
         supervisor = Supervisor(plan, shutdown=shutdown, start_failures=start_failures, preloader=preloader)
         if plan.health is not None:
-            health = _open_health(plan.health, supervisor)
+            health = _start_health_server(plan.health, supervisor)
 
         with _time_limit(plan.time_limit, shutdown) as limit_reached:
             _await_database(shutdown)
@@ -101,19 +100,19 @@ def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
 @contextlib.contextmanager
 def _time_limit(seconds: float | None, shutdown: ShutdownRequests) -> Iterator[threading.Event]:
     """Request a shutdown if the block lasts longer than `seconds`. Yield an event that is set at that moment."""
-    reached = threading.Event()
+    limit_reached = threading.Event()
     if seconds is None:
-        yield reached
+        yield limit_reached
         return
 
     def stop() -> None:
-        reached.set()
+        limit_reached.set()
         shutdown.ask(ShutdownStage.DRAIN)
 
     timer = threading.Timer(seconds, stop)
     timer.start()
     try:
-        yield reached
+        yield limit_reached
     finally:
         timer.cancel()
 
@@ -134,13 +133,12 @@ def _allowed_to_spawn() -> Iterator[None]:
         process.daemon = was_daemon
 
 
-def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServer:
-    """Start to serve `/live` and `/ready`. An empty host in `address` means every interface."""
+def _start_health_server(address: tuple[str, int], supervisor: Supervisor) -> HealthServer:
     try:
         health = HealthServer(address, supervisor.status)
     except OSError as error:
         host, port = address
-        where = f"port {port} of {host}" if host else f"port {port}"
+        where = f"port {port} of {host}" if host else f"port {port}"  # An empty host means every interface.
         raise CannotStart(f"The health endpoint cannot listen on {where}: {error.strerror}.") from error
     health.start()
     return health
@@ -164,12 +162,11 @@ def _await_database(shutdown: ShutdownRequests) -> None:
 
 
 def _check_privileges() -> None:
-    """Raise `CannotStart` if the database role lacks a privilege that a worker needs."""
     # The database was reachable a moment ago, so ignore a connection error here. The worker processes wait for the
     # database to return.
     with contextlib.suppress(OperationalError):
-        if lacking := missing_privileges():
+        if privileges := missing_privileges():
             raise CannotStart(
-                f"The database role lacks {' and '.join(lacking)}. Grant the privileges, check that the tables exist, "
+                f"The database role lacks {' and '.join(privileges)}. Grant the privileges, check that the tables exist, "
                 "and run `manage.py pgbus_doctor`."
             )

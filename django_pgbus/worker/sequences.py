@@ -38,10 +38,9 @@ def usage() -> list[Any]:
 def advance_all() -> int:
     """Advance the sequences that are behind their tables, and return how many. Locks: none."""
     # `last` is None for a sequence that the database role may not read.
-    readable = [row for row in usage() if row.last is not None]
-    behind = [row for row in readable if row.last < row.highest]
-    # `advance()` returns whether it has moved the sequence.
-    return sum(advance(row.sequence, row.highest) for row in behind)
+    readable_rows = [row for row in usage() if row.last is not None]
+    lagging_rows = [row for row in readable_rows if row.last < row.highest]
+    return sum(advance(row.sequence, row.highest) for row in lagging_rows)
 
 
 def reserve_ids(row: Any, using: str) -> None:

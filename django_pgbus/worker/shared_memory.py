@@ -8,7 +8,8 @@ only those as suspects, not the jobs that were waiting for a thread or had ended
 The *vitals* let the supervisor act for a worker process in which a C call holds the GIL. No Python code runs in such a
 process, so it can neither renew its leases nor enforce timeouts. It therefore writes the *hard limit* of each run
 beforehand: the time at which the process must be ended if the run is still going. The supervisor in turn writes when it has
-renewed the process's leases. All times are by the monotonic clock, which the processes of a host share.
+renewed the process's leases. A *ping* is the signal by which it tests whether the process can run Python code. All times
+are by the monotonic clock, which the processes of a host share.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class SharedArray:
         return _inherited_array, (self.view.format, len(self), reduction.DupFd(self._descriptor))
 
     def fileno(self) -> int:
-        """Return the descriptor of the file that holds the numbers."""
+        """Return the descriptor by which a running process can be given the array. The array keeps owning it."""
         return self._descriptor
 
     def __len__(self) -> int:
@@ -167,10 +168,10 @@ def cells_for(threads: int) -> int:
 MAX_STREAM_HANDLERS: Final = 1000
 
 # The indexes in the array of times.
-_ANSWERED: Final = 0  # when the worker process last replied to a liveness check
-_FIRST_RENEWAL: Final = 1  # when the supervisor began its latest series of lease renewals
-_LAST_RENEWAL: Final = 2  # when the supervisor last renewed the leases
-_GRACE_EXTENDED: Final = 3  # when the worker process last said that it waits beyond the grace period
+_PING_ANSWERED: Final = 0
+_FIRST_RENEWAL: Final = 1  # of the latest series; see `Vitals.renewals()`
+_LAST_RENEWAL: Final = 2
+_GRACE_EXTENDED: Final = 3
 _TIME_COUNT: Final = 4
 
 _LIMIT: Final = struct.Struct("ddqqqq")  # one record, with the fields of a `HardLimit`
@@ -181,8 +182,8 @@ class HardLimit(NamedTuple):
     """A running job or stream handler, and the time (`due_at`) at which its process must be ended if it is still running."""
 
     due_at: float
-    began: float  # when the run started
-    thread: int  # the operating system's thread id
+    began: float
+    thread: int  # as in /proc, not Python's `ident`
     id: int  # the job's id, or 0 for a stream handler
     claimed_at: int  # tells this claim of the job from earlier ones; 0 for a stream handler
     max_attempts: int  # 0 if it is not known
@@ -192,7 +193,7 @@ class Vitals:
     """
     Memory shared by a worker process and its supervisor.
 
-    The worker process writes the deadlines of its runs and its replies to liveness probes. The supervisor writes when it
+    The worker process writes the deadlines of its runs and its answers to pings. The supervisor writes when it
     renewed the leases on the worker's behalf.
     """
 
@@ -211,7 +212,7 @@ class Vitals:
         """
         Record that a run starts in this thread. If it is still going at `due_at`, the process must be ended.
 
-        `held` is the job's delivery, or a stream handler's lease. `key` names the run in later calls: it is the thread's
+        `held` is the job's delivery, or a stream handler's lease. `key` names the run afterwards: it is the thread's
         id for a sync function, and `held` itself for a coroutine.
         """
         if key not in self._offsets:
@@ -232,19 +233,19 @@ class Vitals:
         _LIMIT.pack_into(self._limits.view, offset, due_at, time.monotonic(), thread, job_id, claimed_at, max_attempts)
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move the deadline of a running job or stream handler to `due_at`."""
+        """Delay a run's hard limit, so that the supervisor does not kill the process before `due_at`."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits.view, self._offsets[key], due_at)
 
     def withdraw(self, key: object) -> None:
-        """Remove the deadline of a job or stream handler that has finished."""
+        """Free the record of a run that has finished. A run for which there was no room has none."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits.view, self._offsets[key], 0.0)  # 0 marks the record as free.
             self._free_offsets.append(self._offsets.pop(key))
 
     def answer(self) -> None:
-        """Reply to the supervisor's liveness check, to show that this process can still run Python code."""
-        self._times[_ANSWERED] = time.monotonic()
+        """Answer the supervisor's ping, to show that this process can still run Python code."""
+        self._times[_PING_ANSWERED] = time.monotonic()
 
     def extend_grace(self) -> None:
         """Tell the supervisor that this process is still waiting, on purpose, for jobs that would not be run again."""
@@ -265,29 +266,28 @@ class Vitals:
 
     @property
     def answered_at(self) -> float:
-        """Return when the worker process last replied to the supervisor's liveness check."""
-        return float(self._times[_ANSWERED])
+        """Return when the process last answered a ping, or 0. An earlier time than the ping's means no answer yet."""
+        return float(self._times[_PING_ANSWERED])
 
     @property
     def grace_extended_at(self) -> float:
-        """Return when the worker process last called `extend_grace()`, or 0."""
+        """Return 0 unless the process has waited beyond its grace period. While it does, this time keeps advancing."""
         return float(self._times[_GRACE_EXTENDED])
 
     def overdue(self, now: float) -> set[HardLimit]:
-        """Return the jobs and stream handlers that are still running at their hard limit. This is not about leases."""
+        """Return the jobs and stream handlers that are still running at their hard limit."""
         records = _LIMIT.iter_unpack(bytes(self._limits.view))
         # A record's first field is `due_at`. It is 0 in a free record, and most of them are free.
         return {HardLimit(*fields) for fields in records if 0.0 < fields[0] <= now}
 
-    def renewed(self, sent: float, committed: float, lease: float) -> None:
+    def renewed(self, sent_at: float, committed_at: float, lease: float) -> None:
         """
         Record that the supervisor has renewed the worker's leases for `lease` seconds.
 
-        The renewal took effect at some time between `sent` and `committed`. Each use takes the cautious one of the two.
+        The renewal took effect at some time between `sent_at` and `committed_at`. Each use takes the more cautious one.
         """
         # A series of renewals must have no gap in which another worker could have claimed the jobs. If the previous
         # renewal may have expired before this one took effect, a new series begins.
-        may_have_expired = committed > self._times[_LAST_RENEWAL] + lease
-        if may_have_expired:
-            self._times[_FIRST_RENEWAL] = committed
-        self._times[_LAST_RENEWAL] = sent
+        if committed_at > self._times[_LAST_RENEWAL] + lease:
+            self._times[_FIRST_RENEWAL] = committed_at
+        self._times[_LAST_RENEWAL] = sent_at

@@ -31,8 +31,8 @@ from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 READY: Final = "worker_ready"
 STOPPING: Final = "worker_stopping"
 STOPPED: Final = "worker_stopped"
-# Maps a stage of each process to the stage that follows it once per `runworker`.
-ONCE: Final = {"running": READY, "stopping": STOPPING, "stopped": STOPPED}
+# For a stage of each process: the stage that follows it once per `runworker`.
+ONCE_AFTER: Final = {"running": READY, "stopping": STOPPING, "stopped": STOPPED}
 
 
 class Current:
@@ -48,7 +48,6 @@ class Current:
     import_errors: ClassVar[dict[str, Exception]] = {}
     # Maps each consumer group that this process should run, but has not imported, to the module that declares it.
     missing_groups: ClassVar[dict[str, str]] = {}
-    # The stages that this process has entered.
     entered: ClassVar[set[str]] = set()
 
 
@@ -77,7 +76,6 @@ def preload_project(name: str, plan: ProcessPlan) -> None:
 
 
 def _start_loading(name: str, plan: ProcessPlan | None) -> None:
-    """Mark this process as a worker, and enter "loading"."""
     Current.plan = plan
     become_worker()
 
@@ -98,7 +96,7 @@ def enter(stage: str, name: str) -> None:
     for on_stage in features.attributes("process", "on_stage"):
         on_stage(stage, name)
 
-    stage_of_runworker = ONCE.get(stage)
+    stage_of_runworker = ONCE_AFTER.get(stage)
     if stage_of_runworker is not None and _take_ticket_for(stage_of_runworker):
         enter(stage_of_runworker, name)
 
@@ -110,8 +108,7 @@ def _log_check_warnings() -> None:
             logger.warning("%s %s (%s)", message.msg, message.hint, message.id)
 
 
-def _imported_groups() -> dict[str, str]:
-    """Return the module of each consumer group that this process has imported."""
+def _modules_of_imported_groups() -> dict[str, str]:
     return {consumer.name: consumer.func.__module__ for consumer in list(consumers.values())}
 
 
@@ -122,8 +119,10 @@ def _missing_groups(plan: ProcessPlan) -> dict[str, str]:
     Say a group is declared in a module that only a view imports. The supervisor knows it (`plan.known_groups`), because
     its system checks import the views. A worker process does not import them, and so cannot run the group.
     """
-    imported = _imported_groups()
-    return {group: module for group, module in plan.known_groups if plan.follows(group) and group not in imported}
+    imported_groups = _modules_of_imported_groups()
+    return {
+        group: module for group, module in plan.known_groups if plan.follows(group) and group not in imported_groups
+    }
 
 
 def _log_missing_groups() -> None:
@@ -144,8 +143,7 @@ def _take_ticket_for(stage: str) -> bool:
     """Return whether this process is the one that enters `stage`, which is entered once per `runworker`."""
     # Unless this process has been there from `READY` to `STOPPING`, it has replaced another process or is being replaced.
     # That other process may still be running jobs, so leave `STOPPED` to the supervisor.
-    has_entered_earlier_stages = {READY, STOPPING} <= Current.entered
-    if stage == STOPPED and not has_entered_earlier_stages:
+    if stage == STOPPED and not {READY, STOPPING} <= Current.entered:
         return False
     return tickets.take(Current.plan, stage)
 
@@ -156,24 +154,24 @@ def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
     In the supervisor, issue the tickets for what must happen once, and afterwards enter the stages that are left.
 
     Yield the plan with those tickets, and with the consumer groups that the supervisor has imported. Besides the stages
-    in `ONCE`, two warnings about forking the process pool have tickets.
+    in `ONCE_AFTER`, two warnings about forking the process pool have tickets.
     """
     features.modules("process")  # Import the modules with `on_stage()` now. A deployment may replace their files.
 
     with contextlib.ExitStack() as stack:
-        names = (*ONCE.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
-        issued = {name: stack.enter_context(tickets.issue()) for name in names}
+        names = (*ONCE_AFTER.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
+        all_tickets = {name: stack.enter_context(tickets.issue()) for name in names}
 
         # With several worker processes, only the supervisor knows when the last one has stopped, so it keeps that ticket.
-        shared = dict(issued)
+        shared_tickets = dict(all_tickets)
         if plan.processes != 1:
-            del shared[STOPPED]
+            del shared_tickets[STOPPED]
 
-        known_groups = tuple(_imported_groups().items())
-        yield replace(plan, process=replace(plan.process, tickets=shared, known_groups=known_groups))
+        known_groups = tuple(_modules_of_imported_groups().items())
+        yield replace(plan, process=replace(plan.process, tickets=shared_tickets, known_groups=known_groups))
 
         # The worker processes have exited. A ticket that is still unused means that none of them has entered its stage.
-        unentered_stages = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
+        unentered_stages = [stage for stage in ONCE_AFTER.values() if tickets.use(all_tickets[stage])]
 
     if READY in unentered_stages:  # No process has ever got as far as "running", so there is no stop to announce.
         return

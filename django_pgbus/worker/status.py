@@ -55,8 +55,7 @@ class ProcessStatus:
     ) -> None:
         # The shutdown sets "draining" when it begins, and "stopping" before it stops the loops.
         self.state: Literal["running", "draining", "stopping"] = "running"
-        # The monotonic time at which the process last stored the end of any work, or 0 if it never has.
-        self.worked_at = 0.0
+        self.work_stored_at = 0.0  # by the monotonic clock; 0 until the first outcome, of a job, a stream or an inbox
 
         self._plan = plan
         self._held = held
@@ -76,14 +75,14 @@ class ProcessStatus:
         return bool(self._held) or bool(self._stream_loop.busy)
 
     def has_had_work(self) -> bool:
-        """Return whether the process has finished any work since it started, or is doing some."""
-        return self.worked_at > 0 or self.is_busy()
+        """Return whether the process has finished or begun any work. If not, a replacement would meet the same problems."""
+        return self.work_stored_at > 0 or self.is_busy()
 
     def has_burst_failed(self) -> bool:
         """Return whether any work has failed, or was left undone because a module, a thread or a child is broken."""
         return bool(
             self._count_failures()
-            or self._broken_modules.unrun_jobs
+            or self._broken_modules.postponed_job_count
             or self._threads.troubles
             or self._cannot_start_children()
         )
@@ -111,7 +110,6 @@ class ProcessStatus:
         }
 
     def _common_fields(self) -> dict[str, Any]:
-        """Return what both the worker's row and the supervisor are told."""
         return {
             "running": sum(group.running for group in self._groups),
             "superseded": self._completer.superseded,  # how many runs have lost their lease since the start
@@ -124,8 +122,8 @@ class ProcessStatus:
 
     def _shortage(self) -> Shortage | None:
         """Return what the jobs lack, or None. The worker's row has room for one shortage, so the first one wins."""
-        if throttled_for := self._throttle.shortage:  # It makes the process run fewer jobs at once.
-            return throttled_for
+        if shortage := self._throttle.shortage:
+            return shortage
         if self._descriptors.are_scarce:
             return Shortage.NO_DESCRIPTORS
         if self._cannot_start_children():
@@ -138,13 +136,12 @@ class ProcessStatus:
             return Shortage.DELAYED_WRITES
 
         # A job was recently put off because its task's rules, such as a new limit, could not be added to it ("bound") or
-        # acquired. `unbound_until` is the time until which the status shows that.
+        # acquired.
         if time.monotonic() < self._completer.unbound_until:
             return Shortage.NEW_RULES
         return None
 
     def _troubles(self) -> list[str]:
-        """Return every reason why the process is not ready."""
         return [
             *self._threads.troubles_of_loops(),
             *self._broken_modules.troubles(),

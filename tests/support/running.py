@@ -46,7 +46,7 @@ class ThreadedWorker:
 
     def join(self, timeout: float = 30) -> int | None:
         """Wait for the worker to stop and return its exit code. Fail if it finishes no work for `timeout` seconds."""
-        until(self._has_stopped, seconds=timeout, pause=0, progress=lambda: self.process._status.worked_at)
+        until(self._has_stopped, seconds=timeout, pause=0, progress=lambda: self.process._status.work_stored_at)
         self.asked.close()
         return self.code
 

@@ -94,9 +94,9 @@ def drains(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
 
 
 def declares(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Record `plan.declares`, report the declarations as saved if it is set, and exit to be replaced."""
+    """Record `plan.restores_subscriptions`, report the declarations as saved if it is set, and exit to be replaced."""
     _note(plan)
-    _begin(reports, *([("declared", True)] if plan.declares else []))
+    _begin(reports, *([("declared", True)] if plan.restores_subscriptions else []))
     return 66
 
 
@@ -104,14 +104,14 @@ def dies_once(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repor
     """Like `declares()`, but crash before reporting on the first start."""
     if _note(plan) == 1:
         os._exit(3)
-    _begin(reports, *([("declared", True)] if plan.declares else []))
+    _begin(reports, *([("declared", True)] if plan.restores_subscriptions else []))
     return 66
 
 
 def _note(plan: ProcessPlan) -> int:
-    """Append `plan.declares` to the file named by the argument, and return the file's number of lines."""
+    """Append `plan.restores_subscriptions` to the file named by the argument, and return the file's number of lines."""
     with Path(argument(plan)).open("a+") as file:
-        file.write(f"{plan.declares}\n")
+        file.write(f"{plan.restores_subscriptions}\n")
         file.seek(0)
         return len(file.readlines())
 

@@ -41,7 +41,7 @@ class Recorder:
             raise OperationalError("the database is away")
         self.calls.append(call)
 
-    def reap(self, held):
+    def requeue_after_crash(self, held):
         self._record("reap", list(held))
 
     def hand_back(self, held):
@@ -91,7 +91,7 @@ class Running:
 
     @property
     def children(self):
-        return [child for slot in self.supervisor.process_slots if (child := slot.supervised) is not None]
+        return [child for seat in self.supervisor.seats if (child := seat.supervised) is not None]
 
     def child(self, phase="running"):
         """Return the first child, once it works."""

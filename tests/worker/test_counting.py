@@ -122,7 +122,7 @@ def test_a_job_whose_hard_timeout_ended_its_process_counts_too():
     for _ in range(2):  # The second finds it settled.
         held = [HeldJob(id, delivery.delivery, True, False)]
         repairs.submit(
-            Repair(ending=ExitReason.TIMED_OUT, worker=uuid.uuid4(), held=held, timed_out=TimedOut(id, 1, 12.5))
+            Repair(exit_reason=ExitReason.TIMED_OUT, worker=uuid.uuid4(), held=held, timed_out=TimedOut(id, 1, 12.5))
         )
     until(lambda: repairs.idle)
     repairs.finish(10)

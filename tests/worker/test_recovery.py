@@ -32,7 +32,7 @@ def repairs():
 
 
 def make(repairs, ending, held, **given):
-    repairs.submit(repair := Repair(ending=ending, held=held, **{"worker": uuid.uuid4(), **given}))
+    repairs.submit(repair := Repair(exit_reason=ending, held=held, **{"worker": uuid.uuid4(), **given}))
     until(lambda: repairs.idle)
     return repair
 

@@ -143,7 +143,7 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
             super().release_ranges(worker, stopped=stopped)
 
     repairs = RepairLoop(SilentAtFirst(), lambda: None)
-    repairs.submit(repair := Repair(ending=ExitReason.DIED, worker=uuid.uuid4(), held=[]))
+    repairs.submit(repair := Repair(exit_reason=ExitReason.DIED, worker=uuid.uuid4(), held=[]))
     repairs.start()
     try:
         until(lambda: repairs.idle)

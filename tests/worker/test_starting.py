@@ -169,12 +169,12 @@ def test_processes_get_the_test_databases_and_may_use_no_other(monkeypatch):
     monkeypatch.setitem(connections["other"].settings_dict, "NAME", "real")
     described = django_setup.describe(from_command_line=False)
     assert [(described.databases["default"]["NAME"],)] == execute("SELECT current_database()")
-    assert described.forbidden == ("other",)
+    assert described.forbidden_aliases == ("other",)
 
 
 def test_a_subprocess_that_was_given_its_own_database_keeps_it(monkeypatch):
     monkeypatch.setattr(under_test, "is_test_run", lambda: False)
-    monkeypatch.setenv(under_test.VARIABLE, json.dumps({"default": "test_another_project"}))
+    monkeypatch.setenv(under_test.TEST_DATABASES_VARIABLE, json.dumps({"default": "test_another_project"}))
     assert not under_test.adopt_test_databases()
 
 

@@ -159,15 +159,15 @@ def test_a_recycled_process_is_replaced_without_delay():
 
 def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_supervised():
     with running("drains") as run:
-        (slot,) = run.supervisor.process_slots
-        until(lambda: len(run.starts) == 3 and slot.supervised.reported.is_recycling)
+        (seat,) = run.supervisor.seats
+        until(lambda: len(run.starts) == 3 and seat.supervised.reported.is_recycling)
         for _ in range(2):  # Let the supervisor act on that report.
             last = run.supervisor._last_iteration_at
             until(lambda: run.wishes.poke() or run.supervisor._last_iteration_at > last)  # noqa: B023
         assert (len(run.starts), run.ends, len(run.supervisor.status().not_ready)) == (3, [], 1)
 
         os.kill(run.starts[0]["pid"], signal.SIGKILL)
-        until(lambda: len(run.starts) == 4 and slot.supervised.reported.is_recycling)
+        until(lambda: len(run.starts) == 4 and seat.supervised.reported.is_recycling)
         assert run.stop() == 0
 
     assert [end["ending"] for end in run.ends] == ["died", "stopped", "stopped", "stopped"]
@@ -358,7 +358,7 @@ def test_a_suspended_process_is_named_and_lives_on():
         child = run.child()
         os.kill(child.pid, signal.SIGSTOP)
         until(lambda: child.is_suspended)
-        run.supervisor.process_slots[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
+        run.supervisor.seats[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
         until(lambda: run.stalls)
         suspended = child.is_suspended
         pending = pending_signals(child.pid)

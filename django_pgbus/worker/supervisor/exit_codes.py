@@ -51,28 +51,31 @@ class ExitReason(StrEnum):
 
 
 def exit_reason(
-    code: int, *, asked: ShutdownStage, killed: bool, leaving: int | None, holds_jobs: bool, timed_out: bool
+    code: int,
+    *,
+    requested_stage: ShutdownStage,
+    is_killed_for_shutdown: bool,
+    announced_code: int | None,
+    holds_jobs: bool,
+    timed_out: bool,
 ) -> ExitReason:
     """
-    Return why a worker process exited.
+    Weigh an exit code against what the supervisor has requested and what the process has reported.
 
     code: the exit code, or the negative number of the signal that killed the process.
-    asked: the shutdown stage that the supervisor requested.
-    killed: the supervisor sent SIGKILL to shut the process down.
-    leaving: the code with which the process said it would exit, if it did. It tells a planned exit from a crash.
-    holds_jobs: the process still held jobs.
+    announced_code: the code with which the process said it would exit, if it did. It tells a planned exit from a crash.
     timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
     # For each code that a requested stop can produce: whether there is evidence of such a stop.
     is_requested_stop = {
         # The signal arrived before the process had installed its handlers.
-        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,
-        -signal.SIGHUP: asked >= ShutdownStage.DRAIN,
-        -signal.SIGQUIT: asked >= ShutdownStage.NOW,
+        -signal.SIGTERM: requested_stage >= ShutdownStage.DRAIN,
+        -signal.SIGHUP: requested_stage >= ShutdownStage.DRAIN,
+        -signal.SIGQUIT: requested_stage >= ShutdownStage.NOW,
         # A job that has timed out must fail, even if the supervisor was also shutting the process down.
-        -signal.SIGKILL: killed and not timed_out,
-        # `leaving` covers a stop signal that somebody else has sent straight to the worker process.
-        HELD_AT_STOP: asked >= ShutdownStage.DRAIN or leaving == HELD_AT_STOP,
+        -signal.SIGKILL: is_killed_for_shutdown and not timed_out,
+        # The announcement covers a stop signal that somebody else has sent straight to the worker process.
+        HELD_AT_STOP: requested_stage >= ShutdownStage.DRAIN or announced_code == HELD_AT_STOP,
     }
     if is_requested_stop.get(code):
         return ExitReason.STOPPED
@@ -81,7 +84,7 @@ def exit_reason(
     if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
         return ExitReason.TIMED_OUT
     # A job could exit with this code too, so it counts only if the process has announced it.
-    if code == leaving == THREAD_FAILED:
+    if code == announced_code == THREAD_FAILED:
         return ExitReason.FAILED
 
     # The remaining codes promise that no job is left. If one is, a job has probably called `os._exit()`.
@@ -90,7 +93,7 @@ def exit_reason(
     if code == RECYCLE:
         return ExitReason.RECYCLED
     # Python exits with 1 after an uncaught exception too, so `SOME_FAILED` counts only if the process announced it.
-    if code == DONE or code == leaving == SOME_FAILED:
+    if code == DONE or code == announced_code == SOME_FAILED:
         return ExitReason.DONE
     return ExitReason.DIED
 
@@ -109,7 +112,7 @@ class StartError(NamedTuple):
     """The exception that ended a worker process, as `reporting_errors()` has reported it."""
 
     cause: str  # the exception's class and message
-    database_unreachable: bool  # the error is an outage, which a later start may not meet
+    database_unreachable: bool  # A later start may not meet the outage.
 
 
 @contextlib.contextmanager
@@ -136,12 +139,16 @@ class StartFailures:
     - If code queries an unreachable database on import, the start is retried for as long as the outage lasts.
     """
 
-    def __init__(self, give_up: Callable[[], object]) -> None:
-        """`give_up` asks the supervisor to shut down."""
+    def __init__(self, request_shutdown: Callable[[], object]) -> None:
         self.failure: str | None = None  # the error with which `runworker` exits, once it has given up
-        self._request_shutdown = give_up
+        self._request_shutdown = request_shutdown
         self._failures_in_a_row: Counter[str] = Counter()  # by process name
-        self._any_has_started = False  # some process has started, which shows that the project can be loaded
+        self._any_has_started = False
+
+    @property
+    def has_given_up(self) -> bool:
+        """Return whether `runworker` is shutting down because of failed starts, so that no process may be replaced."""
+        return bool(self.failure)
 
     def ended(self, name: str, reported: ReportedState, code: int, others: list[ReportedState]) -> None:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
@@ -186,7 +193,6 @@ class StartFailures:
 
 
 def _has_started(reported: ReportedState) -> bool:
-    """Return whether a worker process got through its start-up."""
-    # The phase changes only with a heartbeat's report. A process may claim work, or finish and announce its exit
-    # (`leaving`), before it has sent one.
-    return reported.phase != "starting" or reported.leaving is not None or reported.has_had_work
+    # The phase changes only with a heartbeat's report. A process may claim work, or finish and announce its exit, before
+    # it has sent one.
+    return reported.phase != "starting" or reported.announced_exit_code is not None or reported.has_had_work

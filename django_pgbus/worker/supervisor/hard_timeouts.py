@@ -3,7 +3,6 @@ Enforce hard timeouts from the supervisor when a worker process cannot, because 
 
 A worker process writes a `HardLimit` to shared memory for each run that has a timeout. It names the run's thread and
 the time (`due_at`) at which the process must be ended if the run is still going. After that time the run is *overdue*.
-In this module, that word never refers to a lease.
 
 A run may be overdue only because another run holds the GIL. Killing the process would then restart a healthy job, so
 the supervisor waits. A thread that is waiting for the GIL can be recognised in /proc: it wakes up every 5 ms and uses
@@ -42,19 +41,19 @@ MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001  # a thread that uses more is working,
 
 
 class ThreadUsage(NamedTuple):
-    """A thread's CPU time in seconds and its number of wake-ups."""
+    """What /proc counts for a thread. The defaults stand for a thread whose usage is unknown."""
 
-    cpu: float = 0.0
+    cpu_seconds: float = 0.0
     wakeups: int = 0
 
     def since(self, earlier: ThreadUsage) -> ThreadUsage:
-        """Return the usage since the `earlier` sample."""
-        return ThreadUsage(self.cpu - earlier.cpu, self.wakeups - earlier.wakeups)
+        """Return the usage between two checks. /proc only has totals since the thread's start."""
+        return ThreadUsage(self.cpu_seconds - earlier.cpu_seconds, self.wakeups - earlier.wakeups)
 
     @property
     def waits_for_gil(self) -> bool:
-        """Return whether the thread seems to be waiting for the GIL: it wakes up often and uses almost no CPU time."""
-        return self.wakeups >= MIN_WAKEUPS and self.cpu <= self.wakeups * MAX_CPU_SECONDS_PER_WAKEUP
+        """Return a guess, since /proc does not say what a thread waits for. Use it on a result of `since()`."""
+        return self.wakeups >= MIN_WAKEUPS and self.cpu_seconds <= self.wakeups * MAX_CPU_SECONDS_PER_WAKEUP
 
 
 class HardTimeoutMonitor:
@@ -64,7 +63,7 @@ class HardTimeoutMonitor:
         self._supervised = supervised
         self._next_check_at = 0.0
         self._last_readings: dict[HardLimit, ThreadUsage] = {}  # for each run that was overdue at the last check
-        self._run_to_kill: HardLimit | None = None  # the stuck run that the last check has found
+        self._run_to_kill: HardLimit | None = None
 
     def check(self, now: float) -> float:
         """Kill the worker process if a timed-out job or stream handler is stuck in it. Return the time of the next check."""
@@ -109,10 +108,9 @@ class HardTimeoutMonitor:
         }
 
         # A run can be held up by a healthy one only if there is one: a running job that is not overdue, or a stream
-        # handler. `held()` lists the claimed jobs, and `ranges` has an entry for each consumer group that the process has
-        # worked for.
+        # handler.
         healthy_job_ids = {job.id for job in supervised.held() if job.running} - {run.id for run in overdue}
-        has_other_work = bool(healthy_job_ids or supervised.reported.ranges)
+        has_other_work = bool(healthy_job_ids or supervised.reported.stream_leases)
 
         stuck_runs = []
         for run, usage in usages.items():
@@ -123,10 +121,9 @@ class HardTimeoutMonitor:
                 stuck_runs.append(run)
 
         # Only one run is blamed. Prefer one that is not waiting for the GIL, and then the one that used the most CPU time.
-        return max(stuck_runs, key=lambda run: (not usages[run].waits_for_gil, usages[run].cpu), default=None)
+        return max(stuck_runs, key=lambda run: (not usages[run].waits_for_gil, usages[run].cpu_seconds), default=None)
 
     def _kill(self, stuck_run: HardLimit, now: float) -> None:
-        """Kill the worker process because of this run, and log the stack traces that it has dumped."""
         supervised = self._supervised
 
         # The process cannot report the timeout, so record it here. After the exit, the supervisor then fails this job and
@@ -164,6 +161,6 @@ def usage_of(pid: int, thread: int) -> ThreadUsage:
     user_ticks = int(fields_after_name[11])
     system_ticks = int(fields_after_name[12])
     return ThreadUsage(
-        cpu=(user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"),
+        cpu_seconds=(user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"),
         wakeups=int(switches[1]) if switches else 0,
     )

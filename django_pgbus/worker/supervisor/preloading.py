@@ -41,9 +41,8 @@ from django_pgbus.worker.shared_memory import SharedArray
 from django_pgbus.worker.shutdown import STOP_SIGNALS, shutdown_requests
 from django_pgbus.worker.supervisor import process_group
 
-# How long the template has to fork a process. The supervisor's main loop waits for each fork, so this is shorter than in
-# the process pool.
-ANSWER_SECONDS: Final = 5.0
+# The supervisor's main loop waits for each fork, so this is shorter than in the process pool.
+FORK_TIMEOUT_SECONDS: Final = 5.0
 POLL_SECONDS: Final = 0.002  # the time between checks for the exit of the intermediate process
 MAX_DESCRIPTORS: Final = 64  # the most pipes and shared arrays among the arguments of a worker process
 
@@ -75,7 +74,7 @@ class Preloader:
     """The supervisor's handle on its template. Create it before the supervisor starts threads or handles signals."""
 
     def __init__(self) -> None:
-        self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS, forks_twice=True)
+        self._template = TemplateProcess(_run_forked, answer_seconds=FORK_TIMEOUT_SECONDS, forks_twice=True)
         self._is_abandoned = False
 
         # Several processes cannot share one connection, so a fork could not use those that the project has opened.
@@ -129,7 +128,7 @@ class Preloader:
 
     def _fork(self, channel: Connection, their_channel: Connection) -> tuple[int, Counter[str]]:
         """Return the pid and the thread names of a new process, once the supervisor is its parent."""
-        deadline = time.monotonic() + ANSWER_SECONDS
+        deadline = time.monotonic() + FORK_TIMEOUT_SECONDS
         with their_channel:  # The template gets a copy of this end, so close ours.
             intermediate = self._template.start(their_channel)
 
@@ -173,7 +172,7 @@ def _report_abandoned(reason: str) -> None:
 
 
 def _run_forked(channel: Connection) -> None:
-    """The entry point of a forked worker process: introduce it to the supervisor, then receive the target and call it."""
+    """The entry point of a forked worker process, which takes step 3."""
     # The supervisor notices this process's exit when the channel closes, so the programs of jobs must not keep it open.
     os.set_inheritable(channel.fileno(), False)
     try:

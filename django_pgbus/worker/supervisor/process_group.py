@@ -1,9 +1,10 @@
 """
 End the programs that the jobs of a worker process started, once that process has ended.
 
-A worker process leads a process group, which its programs inherit. A program that leaves the group is recognised
-by a marker: a unique value of RLIMIT_LOCKS. Linux does not enforce that limit, and unlike an environment variable it
-survives `env={}` and programs that overwrite their process title. Without /proc, only the process group is ended.
+A *program* is a subprocess that a job has started. A worker process leads a process group, which its programs inherit. A
+program that leaves the group is recognised by a *marker*: a unique value of RLIMIT_LOCKS. Linux does not enforce that limit,
+and unlike an environment variable it survives `env={}` and programs that overwrite their process title. Without /proc, only
+the process group is ended.
 
 The supervisor calls `end_programs()` after each exit. In case the supervisor has died too, each worker process also starts
 a *guard*: a shell that waits for the process to exit, and then runs this module as a script. That is why the module
@@ -28,7 +29,7 @@ from pathlib import Path
 from typing import Final
 
 RLIMIT_LOCKS: Final = 10  # Linux's number for this limit, which Python's resource module does not define
-# How long to wait for killed subprocesses to exit. One that takes longer is stuck in the kernel and runs no more code.
+# How long to wait for killed programs to exit. One that takes longer is stuck in the kernel and runs no more code.
 EXIT_WAIT_SECONDS: Final = 1.0
 POLL_SECONDS: Final = 0.002  # the time between checks for their exit
 ORDERLY: Final = "orderly"  # what a worker process writes to its guard before an orderly exit
@@ -47,15 +48,15 @@ _guard_pipe: list[int] = []
 
 
 def marker_of(worker: uuid.UUID) -> int:
-    """Return the RLIMIT_LOCKS value that identifies a worker process's subprocesses. It exceeds any real limit."""
+    """Return the RLIMIT_LOCKS value that identifies a worker process's programs. It exceeds any real limit."""
     # 60 bits of the id make the value unique. A higher bit makes it huge, while it still fits a signed 64-bit number.
     id_bits = worker.int & ((1 << 60) - 1)
     return (1 << 61) | id_bits
 
 
 def mark(marker: int) -> None:
-    """Start a new process group and set RLIMIT_LOCKS to `marker`. Subprocesses inherit both, and are found by them."""
-    # If the system refuses either step, the process works without it, and fewer of its subprocesses are found.
+    """Start a new process group and set RLIMIT_LOCKS to `marker`. Programs inherit both, and are found by them."""
+    # If the system refuses either step, the process works without it, and fewer of its programs are found.
     with contextlib.suppress(OSError):
         os.setpgid(0, 0)
     if sys.platform == "linux":
@@ -69,7 +70,7 @@ def mark_child(marker: int) -> None:
     In a child of the process pool, start a new process group and set two markers. `marker` is the worker process's.
 
     That marker becomes the hard limit, and the child's own becomes the soft limit. `end_programs()` looks at both, so it
-    finds the child's subprocesses when either the child or the whole worker process has ended.
+    finds the child's programs when either the child or the whole worker process has ended.
     """
     if sys.platform == "linux":
         with contextlib.suppress(OSError, ValueError):
@@ -78,20 +79,20 @@ def mark_child(marker: int) -> None:
 
 
 def marker_of_child(marker: int, pid: int) -> int:
-    """Return the value that identifies a child's subprocesses, given the worker process's marker and the child's pid."""
+    """Return the value that identifies a child's programs, given the worker process's marker and the child's pid."""
     # Subtract, because this becomes the soft limit, which must not exceed the hard limit (`marker`).
     return marker - pid
 
 
 def start_guard(marker: int) -> None:
     """
-    Start the guard: a shell that waits for this process to exit and then kills the subprocesses of its jobs.
+    Start the guard: a shell that waits for this process to exit and then kills the programs of its jobs.
 
-    The guard covers the case that the supervisor has died too. It is not a child of this process, so `os.wait()` in a
+    The guard covers the case that the supervisor has died too. This process is not its parent, so `os.wait()` in a
     task does not see it. If there is no /bin/sh, no guard is started.
     """
     reader, writer = os.pipe()
-    # The guard runs this command at the end. -I and -S keep Python from loading anything but the standard library.
+    # -I and -S keep Python from loading anything but the standard library.
     command = [sys.executable, "-I", "-S", __file__, str(os.getpid()), str(marker)]
     with contextlib.suppress(OSError):
         subprocess.run(
@@ -147,17 +148,16 @@ def _kill_all(group: int, marker: int | None) -> bool:
                 continue
             if int(its_group) == group or _has_marker(folder, marker):
                 os.kill(pid, signal.SIGKILL)  # Signal zombies too: their other threads may still be running.
-                has_exited = state in {b"Z", b"X"}  # a zombie, or dead
-                any_was_running |= not has_exited
+                is_zombie_or_dead = state in {b"Z", b"X"}
+                any_was_running |= not is_zombie_or_dead
     return any_was_running
 
 
-def _has_marker(folder: Path, marker: int | None) -> bool:
-    """Return whether the process with this folder in /proc has the marker as a soft or a hard limit."""
+def _has_marker(proc_folder: Path, marker: int | None) -> bool:
     if marker is None:
         return False
     # No real limit is as large as a marker, so it is enough to look for the number anywhere in the table of limits.
-    return b" %d " % marker in (folder / "limits").read_bytes()
+    return b" %d " % marker in (proc_folder / "limits").read_bytes()
 
 
 def _close_guard_pipe() -> None:
@@ -167,9 +167,9 @@ def _close_guard_pipe() -> None:
 
 
 if __name__ == "__main__":
-    # The guard runs this after its worker process has exited. The last argument is what that process wrote to the guard.
-    _group, _marker, _last_words = sys.argv[1:4]
-    end_programs(int(_group), None if _last_words == ORDERLY else int(_marker))
+    # The guard runs this after its worker process has exited. `_how` is ORDERLY or empty.
+    _group, _marker, _how = sys.argv[1:4]
+    end_programs(int(_group), None if _how == ORDERLY else int(_marker))
 
 
 # --- Reap the orphans that the supervisor inherits as the first process of a container, or as a subreaper ---

@@ -28,7 +28,7 @@ class HeldJob(NamedTuple):
     """A job that the worker process has claimed and not yet finished or requeued."""
 
     id: int
-    delivery: int  # the delivery's number, which rises with each claim of the job
+    delivery: int  # rises with each claim of the job
     started: bool  # the run has begun, and may have ended since
     suspect: bool  # the job was running during an earlier crash
     # Whether the scoreboard lists the job as running. None if the scoreboard is not reliable.
@@ -63,53 +63,52 @@ class ReportedState:
 
     def __init__(self) -> None:
         # The process's status, which it sends once on starting and then with each heartbeat.
-        self.state: dict[str, Any] = {}  # the latest "state" report; `reports.STATE` lists its keys
+        self.state: dict[str, Any] = {}  # the latest "state" report; see `ProcessStatus.for_supervisor()`
         self.state_report_count = 0
 
         # Its work.
         self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # the held jobs, as id: (claimed_at, job)
-        self._started: set[int] = set()  # the ids of the held jobs whose start was reported
+        self._started_ids: set[int] = set()
         # The ids of the running jobs, as last read from the scoreboard. None if it is unread or not reliable.
         self.ids_on_scoreboard: frozenset[int] | None = None
-        self.jobs_ended = 0  # how many jobs the process has settled or requeued
-        self.last_claimed_at = 0  # the time of the latest claim that was reported
+        self.jobs_ended = 0  # settled or requeued
+        self.last_claimed_at = 0
         # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
-        self.ranges: dict[str, list[LeaseId]] = {}
+        self.stream_leases: dict[str, list[LeaseId]] = {}
 
         # Why it exits.
         self.is_recycling = False  # the process only finishes its running jobs, and has asked to be replaced
-        self.leaving: int | None = None  # the exit code, if the process has announced that it exits deliberately
+        self.announced_exit_code: int | None = None  # tells a deliberate exit from a crash
         self.timed_out: TimedOut | None = None  # the run whose hard timeout ends the process
         self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
         self.failure: str | None = None  # why the process cannot run jobs, such as a thread that has died
-        self.suspects: set[int] = set()  # the ids of the jobs that were running on an event loop when it died
+        self.suspect_ids: set[int] = set()  # the jobs that were running on an event loop when it died
 
         # What the supervisor passes on to later processes.
-        self.declared = False  # the process has written its event subscriptions
-        self.process_tasks: set[str] = set()  # the tasks for which the process lacked a process pool
+        self.has_stored_subscriptions = False
+        self.tasks_needing_pool: set[str] = set()
 
-        # For each kind of report, the function that takes its content.
-        self._handlers: dict[str, Callable[[Any], None]] = {
+        self._handlers_by_kind: dict[str, Callable[[Any], None]] = {
             "claimed": self._on_claimed,
             "started": self._on_started,
             "ended": self._on_ended,
-            "ranges": self.ranges.update,
+            "ranges": self.stream_leases.update,
             "timed_out": self._on_timed_out,
             "handler_timed_out": self._on_handler_timed_out,
             "state": self._on_state,
             "recycling": self._on_recycling,
             "failing": self._on_failing,
-            "suspects": self.suspects.update,
+            "suspects": self.suspect_ids.update,
             "leaving": self._on_leaving,
             "declared": self._on_declared,
-            "process_task": self.process_tasks.add,
+            "process_task": self.tasks_needing_pool.add,
             "start_error": self._on_start_error,
         }
 
     def record(self, message: tuple[Any, ...]) -> None:
         """Update this record with one report from the worker process. Unknown kinds of report are ignored."""
         kind, content = message
-        if handler := self._handlers.get(kind):
+        if handler := self._handlers_by_kind.get(kind):
             handler(content)
 
     @property
@@ -119,19 +118,22 @@ class ReportedState:
         phase = str(self.state.get("state", "running")) if self.state_report_count else "starting"
 
         # A process announces at once that it is recycling or has failed, but its phase arrives only with a heartbeat.
-        is_on_its_way_out = self.is_recycling or self.failure
-        if is_on_its_way_out and phase != "stopping":
+        if (self.is_recycling or self.failure) and phase != "stopping":
             return "draining"
         return phase
+
+    @property
+    def has_heartbeat_failed(self) -> bool:
+        """Return whether the latest heartbeat did not reach the database. This is False before the first one."""
+        return self.state.get("database") is False
 
     @property
     def running(self) -> list[int]:
         """Return the ids of the held jobs that have started, by either source, oldest claim first."""
         on_scoreboard = self.ids_on_scoreboard or ()
-        return [id for id in self._claims if id in self._started or id in on_scoreboard]
+        return [id for id in self._claims if id in self._started_ids or id in on_scoreboard]
 
     def __len__(self) -> int:
-        """Return how many jobs the process holds."""
         return len(self._claims)
 
     @property
@@ -142,7 +144,7 @@ class ReportedState:
     @property
     def has_had_work(self) -> bool:
         """Return whether the process has ever claimed a job or a range of a stream."""
-        return bool(self.jobs_ended or self._claims or self.ranges)
+        return bool(self.jobs_ended or self._claims or self.stream_leases)
 
     def held(self) -> list[HeldJob]:
         """
@@ -158,7 +160,7 @@ class ReportedState:
                 HeldJob(
                     id=id,
                     delivery=delivery,
-                    started=id in self._started or bool(is_running),
+                    started=id in self._started_ids or bool(is_running),
                     suspect=suspect,
                     running=is_running,
                     claimed_at=claimed_at,
@@ -170,7 +172,6 @@ class ReportedState:
     # --- Record one kind of report each. `_` is the content of a report that has nothing to add to its kind. ---
 
     def _on_claimed(self, report: ClaimReport) -> None:
-        """Record the jobs of new claims. The report groups them by the time of their claim."""
         for claimed_at, jobs in report.items():
             # After an exit, this time tells which of the jobs in the database were claimed too late to be reported.
             self.last_claimed_at = max(self.last_claimed_at, claimed_at or 0)
@@ -179,16 +180,15 @@ class ReportedState:
                 self._claims[id] = (claimed_at, job)
                 # Say the process lost the lease of a running job, and has claimed the job again. The new claim
                 # replaces the old one, and has not started.
-                self._started.discard(id)
+                self._started_ids.discard(id)
 
     def _on_started(self, ids: list[int]) -> None:
         # Ignore jobs that have already ended. The process reports starts with a delay, so that report can arrive last.
-        self._started.update(id for id in ids if id in self._claims)
+        self._started_ids.update(id for id in ids if id in self._claims)
 
     def _on_ended(self, ids: list[int]) -> None:
-        """Forget the jobs that the process has settled or requeued."""
         self.jobs_ended += len(ids)
-        self._started.difference_update(ids)
+        self._started_ids.difference_update(ids)
         for id in ids:
             self._claims.pop(id, None)
 
@@ -212,9 +212,7 @@ class ReportedState:
         self.failure = cause
 
     def _on_leaving(self, exit_code: int) -> None:
-        """Record the code with which the process is about to exit. It tells a deliberate exit from a crash."""
-        self.leaving = exit_code
+        self.announced_exit_code = exit_code
 
-    def _on_declared(self, has_declared: bool) -> None:  # noqa: FBT001
-        """Record that the process has written its event subscriptions, so that later processes need not."""
-        self.declared = has_declared
+    def _on_declared(self, has_stored: bool) -> None:  # noqa: FBT001
+        self.has_stored_subscriptions = has_stored

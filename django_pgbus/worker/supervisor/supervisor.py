@@ -4,11 +4,13 @@ The supervisor's main loop, which starts, monitors, replaces and stops the worke
 A single thread waits for reports, process exits, signals and its next deadline. That thread never uses the database, so
 it always responds to signals. Background threads in `recovery.py` and `lease_renewal.py` do the database work.
 
-- A *process slot* is the place of one of the `--processes` worker processes. It keeps its name and its restart backoff
-  while its processes come and go. It has nothing to do with a concurrency slot.
+- A *seat* is the place of one of the `--processes` worker processes. It keeps its name and its restart backoff while
+  its processes come and go.
 - A process *recycles* when it reaches a limit such as `--max-jobs`: it stops claiming and asks to be replaced. It then
-  drains beside its replacement, and is supervised in a copy of its process slot until it exits.
+  drains beside its replacement, and is supervised in a copy of its seat until it exits.
 - A *repair* is the cleanup in the database after a process that may have left jobs or leases behind.
+- Three *monitors* watch each process. They report a stall, renew its leases while a C call holds the GIL, and kill it at a
+  job's hard limit.
 - The shutdown *stages* follow each other in this order: RUN (no shutdown), DRAIN (running jobs get the grace period), NOW
   (they are interrupted) and KILL.
 
@@ -40,7 +42,7 @@ from django_pgbus.worker.supervisor.exit_codes import (
 )
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
 from django_pgbus.worker.supervisor.http_health import SupervisorStatus
-from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Prober, Renewal
+from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Pinger, Renewal
 from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
@@ -71,53 +73,53 @@ HEALTHY_THREADS_AFTER_SECONDS: Final = 60.0
 QUICK_EXIT_SECONDS: Final = 1.0
 MAX_BURST_FAILURES: Final = 5  # consecutive failed starts after which a --burst worker gives up
 
-# How many recycled processes of one process slot may drain beside the current one. If that is recycled too, it is replaced
+# How many recycled processes of one seat may drain beside the current one. If that is recycled too, it is replaced
 # only when one of them exits. Otherwise long jobs could multiply the memory and the connections without limit.
 MAX_DRAINING_PROCESSES: Final = 2
 
 
-class ProcessSlot:
+class Seat:
     """Tracks one of the `--processes` worker processes across restarts: the current process and the restart backoff."""
 
     def __init__(self, name: str) -> None:
         self.name = name
 
-        # The current process, if one is running, and what watches it.
+        # The current process, if one is running.
         self.supervised: SupervisedProcess | None = None
         self.watchdog: Watchdog | None = None  # one of the monitors; the health endpoint asks it about a stall
-        self.monitors: tuple[Watchdog | Prober | HardTimeoutMonitor, ...] = ()
+        self.monitors: tuple[Watchdog | Pinger | HardTimeoutMonitor, ...] = ()
 
         # The next process.
-        self.failures = 0  # how many processes have failed in a row
-        self.start_at: float | None = 0.0  # when to start the next process; None means never
+        self.failures = 0  # in a row
+        self.start_at: float | None = 0.0  # None if the seat is to stay empty, as at the end of a burst
         self.repair: Repair | None = None  # the cleanup after an earlier process, for which the next one waits
 
         # The recycled processes that have been replaced and are finishing their jobs.
-        self.draining: tuple[ProcessSlot, ...] = ()  # a copy of this process slot for each of them
+        self.draining: tuple[Seat, ...] = ()  # a copy of this seat for each of them
         self.is_replaced = False  # this is such a copy
         self.drained_at = float("-inf")  # when the last of those processes exited
 
     def replace_if_recycling(self, now: float) -> None:
-        """If the current process has asked to be replaced, let it drain in a copy of this process slot, and plan a start."""
+        """If the current process has asked to be replaced, let it drain in a copy of this seat, and plan a start."""
         supervised = self.supervised
         if supervised is None or not supervised.reported.is_recycling:
             return
-        # Without a limit, long jobs could multiply the processes. The main loop calls again after one of them has exited.
+        # Without a limit, long jobs could multiply the processes. The main loop tries again after one of them has exited.
         if len(self.draining) >= MAX_DRAINING_PROCESSES:
             return
 
         # Say every new process recycles at once, without any job. Replacing it here would restart it in a tight loop, so
         # let it exit first. It is then replaced with a backoff.
         has_had_jobs = supervised.reported.jobs_ended > 0 or supervised.reported.holds_jobs
-        is_new = now <= supervised.began + QUICK_EXIT_SECONDS
+        is_new = now <= supervised.started_at + QUICK_EXIT_SECONDS
         if is_new and not has_had_jobs:
             return
 
         # The copy keeps the process and its monitors, so the process stays supervised.
-        old_slot = copy.copy(self)
-        old_slot.is_replaced = True
-        old_slot.draining = ()
-        self.draining += (old_slot,)
+        old_seat = copy.copy(self)
+        old_seat.is_replaced = True
+        old_seat.draining = ()
+        self.draining += (old_seat,)
 
         self.forget_process()
         self.failures = 0
@@ -140,9 +142,9 @@ class ProcessSlot:
         # not for long, because the database connection may hang.
         return max(self.start_at, self.repair.created_at + REPAIR_WAIT_SECONDS)
 
-    def count_failure(self, *, is_first_in_a_row: bool) -> float:
+    def count_failure(self, *, after_healthy_run: bool = False) -> float:
         """Count a failed process, and return the seconds until the next start. They grow with each failure in a row."""
-        self.failures = 1 if is_first_in_a_row else self.failures + 1
+        self.failures = 1 if after_healthy_run else self.failures + 1
         return backoff(self.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
 
@@ -164,7 +166,7 @@ class Supervisor:
         Prepare the supervisor. No process starts before `run()`.
 
         shutdown: the source of stop requests. The caller installs its signal handlers.
-        start_failures: decides when to give up on processes that cannot start. Without it, the supervisor never does.
+        start_failures: decides when to give up on processes that cannot start. A test may omit it to retry forever.
         preloader: forks the processes under `--preload`. Without it, they are spawned.
         main: the path of the function that each process runs.
         repairer, renew: for tests, replacements for the database work of `recovery.py` and `lease_renewal.py`.
@@ -172,29 +174,26 @@ class Supervisor:
         self.id = uuid.uuid4()
         self.plan = plan
         self.stage = ShutdownStage.RUN
-        self.process_slots = [
-            ProcessSlot(f"{plan.name}:{number}" if plan.processes > 1 else plan.name)
-            for number in range(plan.processes)
+        self.seats = [
+            Seat(f"{plan.name}:{number}" if plan.processes > 1 else plan.name) for number in range(plan.processes)
         ]
         self._shutdown = shutdown or shutdown_requests()
 
         # The two threads that use the database.
-        self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)  # `poke` wakes the main loop.
+        self._repairs = RepairLoop(repairer or DatabaseRepairs(), wake_supervisor=self._shutdown.poke)
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
 
-        # How processes are started.
         self._main = main
         self._preloader = preloader
         self._start_failures = start_failures
-        self._subscriptions_are_stored = False  # whether a worker process has already stored the event subscriptions
-        self._process_tasks = plan.process.process_tasks  # the tasks that are known to need the process pool
+        self._subscriptions_are_stored = False
+        self._tasks_needing_pool = plan.process.process_tasks
 
-        # The main loop's deadlines.
-        self._next_check_at = float("inf")  # when to check the processes for stalls and timeouts again
+        self._monitors_due_at = float("inf")
         self._grace_ends_at = float("inf")  # infinite until a shutdown begins
         self._final_repairs_end_at: float | None = None  # set once only repairs keep the supervisor from exiting
-        # When the main loop last ran. Infinite at first, so that /live succeeds while `runworker` waits for migrations.
+        # Infinite at first, so that /live succeeds while `runworker` waits for migrations.
         self._last_iteration_at = float("inf")
 
         self._burst_has_failures = False
@@ -216,7 +215,7 @@ class Supervisor:
                 supervised.ask(ShutdownStage.DRAIN)
             raise
         finally:
-            jobs_not_requeued = self._repairs.outstanding
+            jobs_not_requeued = self._repairs.jobs_to_requeue
             self._renewer.stop()
             self._repairs.finish(REPAIR_THREAD_EXIT_SECONDS)
 
@@ -227,21 +226,18 @@ class Supervisor:
     def status(self) -> SupervisorStatus:
         """Return the worker's health status. The threads of the health endpoint call this."""
         return SupervisorStatus.of(
-            self._current_and_draining_slots(),
+            self._current_and_draining_seats(),
             stage=self.stage,
             last_iteration_at=self._last_iteration_at,
-            jobs_to_requeue=self._repairs.outstanding,
+            jobs_to_requeue=self._repairs.jobs_to_requeue,
         )
 
     # --- The main loop ------------------------------------------------------------------------------------------
 
     def _is_finished(self) -> bool:
-        """Return whether the supervisor may exit: no process runs or will be started, and the repairs are over."""
         if self._all_supervised():
             return False
-        # `start_at` is None if a process slot is not to be refilled, as at the end of a burst.
-        has_planned_start = any(process_slot.start_at is not None for process_slot in self.process_slots)
-        if self.stage == ShutdownStage.RUN and has_planned_start:
+        if self.stage == ShutdownStage.RUN and any(seat.start_at is not None for seat in self.seats):
             return False
         if self._repairs.idle:
             return True
@@ -259,56 +255,46 @@ class Supervisor:
         return now >= exit_at
 
     def _iterate(self) -> None:
-        """Run the main loop once: wait, handle stop requests and exits, start due processes, and check for stalls."""
-        self._wait()
+        self._wait_and_read_reports()
         now = time.monotonic()
         self._record_iteration(now)
-        # The server ends idle transactions. Ping those of the background threads, which may be waiting for slow code.
+        # The server ends idle transactions, and a background thread may be waiting for slow code inside one.
         idle_transactions.keep_alive()
 
         requested_stage = self._shutdown.read_requests()
         if requested_stage > self.stage:
             self._enter_stage(requested_stage, now)
 
-        for process_slot in self.process_slots:
-            self._handle_exits(process_slot, now)
+        for seat in self.seats:
+            self._handle_exits(seat, now)
             if self.stage == ShutdownStage.RUN:
-                process_slot.replace_if_recycling(now)
+                seat.replace_if_recycling(now)
 
         # As the first process of a container, or with `--preload`, the supervisor becomes the parent of the programs that
         # jobs leave behind. They would remain as zombies unless it collected their exit codes.
         if self._inherits_orphans:
             reap_orphans({supervised.pid for supervised in self._all_supervised()})
-        # With `--preload`, notice that the template has ended, after which new processes are spawned instead of forked.
         if self._preloader is not None:
             self._preloader.check()
 
-        self._kill_overdue(now)  # These are the processes that have not exited in time during a shutdown.
+        self._kill_processes_past_grace(now)
         self._start_due_processes(now)
         self._run_monitors(now)
 
     def _record_iteration(self, now: float) -> None:
-        """Record that the main loop is running, which /live reports."""
         # Say the whole container was paused for a minute. The worker processes then could not report either, so count
         # their silence from now. Otherwise the watchdogs would report them all as stalled.
-        was_suspended = now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS
-        if was_suspended:
+        if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
             for supervised in self._all_supervised():
                 supervised.reported_at = now
         self._last_iteration_at = now
 
     def _run_monitors(self, now: float) -> None:
-        """Check each process for a stall, a late heartbeat and a hard timeout, and note when to do so again."""
         # Each monitor returns the time at which it needs its next check, or None if it has no deadline.
-        deadlines = [
-            monitor.check(now)
-            for process_slot in self._current_and_draining_slots()
-            for monitor in process_slot.monitors
-        ]
-        self._next_check_at = min((deadline for deadline in deadlines if deadline is not None), default=float("inf"))
+        deadlines = [monitor.check(now) for seat in self._current_and_draining_seats() for monitor in seat.monitors]
+        self._monitors_due_at = min((deadline for deadline in deadlines if deadline is not None), default=float("inf"))
 
-    def _wait(self) -> None:
-        """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
+    def _wait_and_read_reports(self) -> None:
         now = time.monotonic()
         descriptors = [
             descriptor for supervised in self._all_supervised() for descriptor in supervised.descriptors_to_watch(now)
@@ -321,112 +307,105 @@ class Supervisor:
 
     def _seconds_to_wait(self, now: float) -> float:
         """Return the seconds until the main loop has something to do, even if no report or signal arrives."""
-        deadlines = [now + MAX_WAIT_SECONDS, self._next_check_at]
+        deadlines = [now + MAX_WAIT_SECONDS, self._monitors_due_at]
 
         for supervised in self._all_supervised():
             # To save CPU time, a process's reports do not wake the loop for a while after each read. When that pause
             # ends, the loop must watch the pipe again.
             if supervised.pacing.paused_until > now:
                 deadlines.append(supervised.pacing.paused_until)
-            if not supervised.killed:
+            if not supervised.is_killed_for_shutdown:
                 deadlines.append(self._kill_at(supervised))  # This is infinite until a shutdown begins.
 
         if self.stage == ShutdownStage.RUN:
-            for process_slot in self.process_slots:
-                start_at = process_slot.due_at
-                if start_at is not None:
-                    deadlines.append(start_at)
+            for seat in self.seats:
+                if (due_at := seat.due_at) is not None:
+                    deadlines.append(due_at)
 
         return max(0.0, min(deadlines) - now)
 
     def _all_supervised(self) -> list[SupervisedProcess]:
         """Return every worker process whose exit has not been handled yet, including those that are draining."""
-        process_slots = self._current_and_draining_slots()
-        return [process_slot.supervised for process_slot in process_slots if process_slot.supervised is not None]
+        seats = self._current_and_draining_seats()
+        return [seat.supervised for seat in seats if seat.supervised is not None]
 
-    def _all_reported(self) -> list[ReportedState]:
+    def _reported_states(self) -> list[ReportedState]:
         return [supervised.reported for supervised in self._all_supervised()]
 
-    def _current_and_draining_slots(self) -> list[ProcessSlot]:
-        """Return each process slot, followed by its copies for the recycled processes that are still draining."""
-        return [tracked for process_slot in self.process_slots for tracked in (process_slot, *process_slot.draining)]
+    def _current_and_draining_seats(self) -> list[Seat]:
+        return [seat_or_copy for seat in self.seats for seat_or_copy in (seat, *seat.draining)]
 
     # --- Start processes ----------------------------------------------------------------------------------------
 
     def _start_due_processes(self, now: float) -> None:
-        """Start a process in each empty process slot whose time has come, unless the worker is shutting down."""
-        if self.stage != ShutdownStage.RUN:
+        if self.stage != ShutdownStage.RUN:  # No process is replaced during a shutdown.
             return
-        for process_slot in self.process_slots:
-            due_at = process_slot.due_at
+        for seat in self.seats:
+            due_at = seat.due_at  # None if the seat has a process, or is to stay empty.
             if due_at is not None and now >= due_at:
-                self._start(process_slot, now)
+                self._start(seat, now)
 
-    def _start(self, process_slot: ProcessSlot, now: float) -> None:
-        """Start a worker process in an empty process slot, and give it its monitors."""
-        name = process_slot.name
+    def _start(self, seat: Seat, now: float) -> None:
         try:
-            supervised = SupervisedProcess(self._main, self._process_plan(process_slot), self.id, name, self._preloader)
+            supervised = SupervisedProcess(self._main, self._next_plan(seat), self.id, seat.name, self._preloader)
         except OSError as error:
-            self._handle_refused_start(process_slot, error, now)
+            self._handle_refused_start(seat, error, now)
             return
 
-        process_slot.supervised = supervised
-        process_slot.watchdog = Watchdog(supervised, self.plan.process.lease)
-        process_slot.repair = None  # The last process's repair may go on, but no start waits for it any longer.
-        # They report a stall, renew the leases while a C call holds the GIL, and kill the process at a job's hard limit.
-        process_slot.monitors = (
-            process_slot.watchdog,
-            Prober(supervised, self.plan.process.beat, self._renew),  # `beat` is the heartbeat interval.
+        seat.supervised = supervised
+        seat.watchdog = Watchdog(supervised, self.plan.process.lease)
+        seat.repair = None  # The last process's repair may go on, but no start waits for it any longer.
+        seat.monitors = (
+            seat.watchdog,
+            Pinger(supervised, heartbeat_interval=self.plan.process.beat, renew=self._renew),
             HardTimeoutMonitor(supervised),
         )
-        signals.process_started.send_robust(type(self), name=name, worker=supervised.id, pid=supervised.pid)
+        signals.process_started.send_robust(type(self), name=seat.name, worker=supervised.id, pid=supervised.pid)
 
-    def _handle_refused_start(self, process_slot: ProcessSlot, error: OSError, now: float) -> None:
-        """Plan another try after the system has refused to create a process, unless `runworker` gives up."""
-        if self._start_failures is not None:
-            self._start_failures.not_created(process_slot.name, error, self._all_reported())
-            has_given_up = bool(self._start_failures.failure)
-            if has_given_up:  # It has requested a shutdown, and `runworker` will exit with the error.
-                process_slot.start_at = None  # Plan no further start.
+    def _handle_refused_start(self, seat: Seat, error: OSError, now: float) -> None:
+        """Plan another try after the system has refused to create a process, as it does when memory is short."""
+        if self._start_failures is not None:  # Only tests run without it.
+            self._start_failures.not_created(seat.name, error, self._reported_states())
+            # After too many refusals in a row, `runworker` shuts down and exits with the error, so the seat stays empty.
+            if self._start_failures.has_given_up:
+                seat.start_at = None
                 return
 
-        delay = process_slot.count_failure(is_first_in_a_row=False)
-        process_slot.start_at = now + delay
-        signals.process_not_started.send_robust(type(self), name=process_slot.name, exception=error, restart=delay)
+        delay = seat.count_failure()
+        seat.start_at = now + delay
+        signals.process_not_started.send_robust(type(self), name=seat.name, exception=error, restart=delay)
 
-    def _process_plan(self, process_slot: ProcessSlot) -> ProcessPlan:
-        """Return the configuration for a process slot's next worker process, with what earlier processes have learned."""
-        for reported in self._all_reported():
+    def _next_plan(self, seat: Seat) -> ProcessPlan:
+        """Return the configuration for a seat's next worker process, with what earlier processes have learned."""
+        for reported in self._reported_states():
             self._remember_for_later_processes(reported)
 
-        plan = self.plan.of_process(self.process_slots.index(process_slot))
+        plan = self.plan.of_process(self.seats.index(seat))
         # A process that has loaded a task for the process pool, but has no pool, reports the task. Its replacement
         # then starts with a pool.
-        plan = dataclasses.replace(plan, process_tasks=self._process_tasks)
+        plan = dataclasses.replace(plan, process_tasks=self._tasks_needing_pool)
 
-        # A process with `declares` stores the event handlers' subscriptions. Say an operator has since removed one. That
-        # lasts until the next `runworker`, so a replacement process must not restore it.
+        # A starting worker stores the event handlers' subscriptions. Say an operator has since removed one. That lasts
+        # until the next `runworker`, so a replacement process must not restore it.
         if self._subscriptions_are_stored:
-            plan = dataclasses.replace(plan, declares=False)
+            plan = dataclasses.replace(plan, restores_subscriptions=False)
         return plan
 
     def _remember_for_later_processes(self, reported: ReportedState) -> None:
-        """Keep the parts of a process's reports that change the configuration of all later processes."""
-        self._subscriptions_are_stored |= reported.declared  # The process has stored the event subscriptions.
-        self._process_tasks |= reported.process_tasks  # the tasks for which it lacked a process pool
+        self._subscriptions_are_stored |= reported.has_stored_subscriptions
+        self._tasks_needing_pool |= reported.tasks_needing_pool
 
     # --- Shut down ----------------------------------------------------------------------------------------------
 
     def _enter_stage(self, stage: ShutdownStage, now: float) -> None:
-        """Enter a later shutdown stage, and pass it on to the worker processes."""
         self.stage = stage
         # Only DRAIN gives running jobs time. A later stage ends the grace period at once.
         grace = self.plan.process.grace if stage == ShutdownStage.DRAIN else 0.0
         self._grace_ends_at = now + grace
 
-        is_grace_given = self.plan.process.is_grace_given  # whether the user has chosen the grace period
-        signals.stop_demanded.send_robust(type(self), level=stage, grace=grace, is_grace_given=is_grace_given)
+        signals.stop_demanded.send_robust(
+            type(self), level=stage, grace=grace, is_grace_given=self.plan.process.is_grace_given
+        )
         for supervised in self._all_supervised():
             supervised.ask(stage)
 
@@ -437,77 +416,71 @@ class Supervisor:
         grace_ends_at = max(self._grace_ends_at, supervised.vitals.grace_extended_at)
         return grace_ends_at + SHUTDOWN_MARGIN_SECONDS
 
-    def _kill_overdue(self, now: float) -> None:
-        """During a shutdown, kill the processes that have not exited in time."""
-        overdue = [supervised for supervised in self._all_supervised() if now >= self._kill_at(supervised)]
-        if not overdue:
+    def _kill_processes_past_grace(self, now: float) -> None:
+        late_processes = [supervised for supervised in self._all_supervised() if now >= self._kill_at(supervised)]
+        if not late_processes:
             return
 
         # The stage KILL applies to every process, so do not enter it while one of them has extended its grace period.
-        all_are_overdue = overdue == self._all_supervised()
-        if all_are_overdue and self.stage < ShutdownStage.KILL:
+        if late_processes == self._all_supervised() and self.stage < ShutdownStage.KILL:
             self._enter_stage(ShutdownStage.KILL, now)
-        for supervised in overdue:
+        for supervised in late_processes:
             supervised.ask(ShutdownStage.KILL)
 
     # --- Handle the exit of a process ---------------------------------------------------------------------------
 
-    def _handle_exits(self, process_slot: ProcessSlot, now: float) -> None:
-        """Handle each process of this process slot that has exited, whether it was draining or the current one."""
-        for tracked in (*process_slot.draining, process_slot):
-            supervised = tracked.supervised
+    def _handle_exits(self, seat: Seat, now: float) -> None:
+        for seat_or_copy in (*seat.draining, seat):
+            supervised = seat_or_copy.supervised
             if supervised is None:
                 continue
             exit_code = supervised.exit_code()
             if exit_code is not None:
-                self._handle_exit(process_slot, supervised, exit_code, now)
+                self._handle_exit(seat, supervised, exit_code, now)
 
-    def _handle_exit(
-        self, process_slot: ProcessSlot, supervised: SupervisedProcess, exit_code: int, now: float
-    ) -> None:
-        """Clean up after an exited worker process, have its jobs requeued, and schedule its replacement."""
+    def _handle_exit(self, seat: Seat, supervised: SupervisedProcess, exit_code: int, now: float) -> None:
         supervised.read_last_reports_and_close()
         reported = supervised.reported
         reason = exit_reason(
             exit_code,
-            asked=supervised.asked,
-            killed=supervised.killed,
-            leaving=reported.leaving,
+            requested_stage=supervised.requested_stage,
+            is_killed_for_shutdown=supervised.is_killed_for_shutdown,
+            announced_code=reported.announced_exit_code,
             holds_jobs=reported.holds_jobs,
             timed_out=reported.timed_out is not None,
         )
         self._remember_for_later_processes(reported)
 
-        held_jobs = reported.held()  # claimed, and neither settled nor requeued
+        held_jobs = reported.held()
         is_orderly = not held_jobs and reason in {ExitReason.DONE, ExitReason.RECYCLED}
-        # Kill the subprocesses of its jobs before the repair, so that none of them overlaps the retry of its job.
+        # Kill the programs of its jobs before the repair, so that none of them overlaps the retry of its job.
         supervised.end_programs(orderly=is_orderly)
 
         # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
         if not is_orderly:
-            process_slot.repair = Repair(
-                ending=reason,
+            seat.repair = Repair(
+                exit_reason=reason,
                 worker=supervised.id,
                 held=held_jobs,
                 timed_out=reported.timed_out,
-                suspects=reported.suspects,
+                suspect_ids=reported.suspect_ids,
                 last_claimed_at=reported.last_claimed_at,
             )
-            self._repairs.submit(process_slot.repair)
+            self._repairs.submit(seat.repair)
 
         if self.plan.process.burst:  # A burst exits with 1 if anything has failed in any of its processes.
             self._burst_has_failures |= _had_failures(reported, exit_code, reason)
 
-        if supervised is process_slot.supervised:
-            restart_delay = self._plan_restart(process_slot, supervised, exit_code, reason, now)
+        if supervised is seat.supervised:
+            restart_delay = self._plan_restart(seat, supervised, exit_code, reason, now)
         else:  # This was a recycled process, which has been replaced already.
             restart_delay = None
-            self._forget_drained(process_slot, supervised, now)
+            self._forget_drained(seat, supervised, now)
 
         signals.process_ended.send_robust(
             type(self),
-            name=process_slot.name,
+            name=seat.name,
             worker=supervised.id,
             pid=supervised.pid,
             code=exit_code,
@@ -516,55 +489,51 @@ class Supervisor:
             restart=restart_delay,
         )
 
-    def _forget_drained(self, process_slot: ProcessSlot, supervised: SupervisedProcess, now: float) -> None:
-        """Drop a recycled process that has exited from the draining processes of its process slot."""
-        process_slot.draining = tuple(old for old in process_slot.draining if old.supervised is not supervised)
-        process_slot.drained_at = now  # A burst does not end with a process that began before this time.
+    def _forget_drained(self, seat: Seat, supervised: SupervisedProcess, now: float) -> None:
+        seat.draining = tuple(old for old in seat.draining if old.supervised is not supervised)
+        seat.drained_at = now  # A burst does not end with a process that began before this time.
 
         # Say this is a --burst run, and the replacement has found the queues empty and exited, so no start is planned.
         # The process that drained may have left more work since, so start another one.
-        if process_slot.start_at is None:
-            process_slot.start_at = now
+        if seat.start_at is None:
+            seat.start_at = now
 
     def _plan_restart(
-        self, process_slot: ProcessSlot, supervised: SupervisedProcess, exit_code: int, reason: ExitReason, now: float
+        self, seat: Seat, supervised: SupervisedProcess, exit_code: int, reason: ExitReason, now: float
     ) -> float | None:
-        """Empty a process slot whose current process has exited. Return the seconds until its next start, or None."""
-        process_slot.forget_process()
-        delay = self._restart_delay(process_slot, supervised, reason, now)
+        """Empty a seat whose current process has exited. Return the seconds until its next start, or None."""
+        seat.forget_process()
+        delay = self._restart_delay(seat, supervised, reason, now)
 
         # Outside a shutdown, check whether restarting is hopeless. If so, `runworker` stops and exits with an error.
         if self._start_failures is not None and self.stage == ShutdownStage.RUN:
-            name = process_slot.name
-            self._start_failures.ended(name, supervised.reported, exit_code, self._all_reported())
+            self._start_failures.ended(seat.name, supervised.reported, exit_code, self._reported_states())
 
-            # The call above counts only processes that never started. It is just as hopeless if they do start, but
-            # a thread that they need fails every time.
-            if reason is ExitReason.FAILED and process_slot.failures >= MAX_FAILED_STARTS:
-                self._start_failures.give_up(f"Worker process {name} cannot run jobs: {supervised.reported.failure}")
+            # `ended()` counts only processes that never started. It is just as hopeless if they do start, but a thread
+            # that they need fails every time.
+            if reason is ExitReason.FAILED and seat.failures >= MAX_FAILED_STARTS:
+                self._start_failures.give_up(
+                    f"Worker process {seat.name} cannot run jobs: {supervised.reported.failure}"
+                )
 
-            has_given_up = bool(self._start_failures.failure)
-            if has_given_up:
+            if self._start_failures.has_given_up:
                 delay = None
 
-        process_slot.start_at = None if delay is None else now + delay
+        seat.start_at = None if delay is None else now + delay
         return delay
 
-    def _restart_delay(
-        self, process_slot: ProcessSlot, supervised: SupervisedProcess, reason: ExitReason, now: float
-    ) -> float | None:
+    def _restart_delay(self, seat: Seat, supervised: SupervisedProcess, reason: ExitReason, now: float) -> float | None:
         """Return the seconds until an exited worker process is replaced, or None if it will not be. Update the backoff."""
-        is_burst = self.plan.process.burst
         if self.stage > ShutdownStage.RUN:
             return None
 
-        if is_burst and reason is ExitReason.DONE:
+        if self.plan.process.burst and reason is ExitReason.DONE:
             # The process found its queues empty, which ends the burst. But if a recycled process was draining beside it,
             # that one's last jobs may have enqueued more jobs too late for it. Then look once more.
-            ran_beside_draining_process = supervised.began < process_slot.drained_at
+            ran_beside_draining_process = supervised.started_at < seat.drained_at
             return 0.0 if ran_beside_draining_process else None
 
-        lifetime = now - supervised.began
+        lifetime = now - supervised.started_at
         if reason is ExitReason.FAILED:
             # A thread failed. The count of jobs proves nothing here, because it includes those that were only requeued.
             was_healthy = lifetime > HEALTHY_THREADS_AFTER_SECONDS
@@ -575,11 +544,11 @@ class Supervisor:
         # That could repeat in a tight loop, so it counts as a failure.
         is_deliberate = reason not in {ExitReason.FAILED, ExitReason.DIED}
         if is_deliberate and (was_healthy or lifetime > QUICK_EXIT_SECONDS):
-            process_slot.failures = 0
+            seat.failures = 0
             return 0.0
 
-        delay = process_slot.count_failure(is_first_in_a_row=was_healthy)
-        if is_burst and process_slot.failures >= MAX_BURST_FAILURES:
+        delay = seat.count_failure(after_healthy_run=was_healthy)
+        if self.plan.process.burst and seat.failures >= MAX_BURST_FAILURES:
             return None  # A burst must end, even if its processes keep failing.
         return delay
 

@@ -24,13 +24,13 @@ STACK_DUMP_SECONDS: Final = 0.5  # how long to wait for the stack traces after e
 
 
 class Watchdog:
-    """Watches one worker process for missing heartbeats."""
+    """Reports each stall of one worker process once, and its end. `/ready` reads `stalled`."""
 
     def __init__(self, supervised: SupervisedProcess, lease: float) -> None:
         self._supervised = supervised
         self._lease = lease
         self._stacks_requested_at: float | None = None  # None while the heartbeats arrive in time
-        self._has_forced_dump = False  # the signal for faulthandler was sent during the current silence
+        self._has_forced_dump = False  # during the current silence
         self.stalled = False  # `worker_stalled` was sent, and no heartbeat has arrived since
 
     def check(self, now: float) -> float | None:
@@ -69,7 +69,6 @@ class Watchdog:
         return None
 
     def _on_responsive(self, silence: float) -> None:
-        """Report the end of a stall, if there was one, and forget the requests for stack traces."""
         supervised = self._supervised
         if self.stalled:
             self.stalled = False

@@ -11,8 +11,11 @@ share three pipes:
 They also share two pieces of memory (`worker/shared_memory.py`), which stay readable if the process hangs or crashes:
 
 - The *scoreboard* lists the ids of the running jobs.
-- The *vitals* hold the runs' hard timeouts, and the times at which the process answered a probe and at which the
-  supervisor renewed its leases. A *probe* is a signal that tests whether the process is alive (`lease_renewal.py`).
+- The *vitals* hold the runs' hard timeouts, and the times at which the process answered a ping and at which the
+  supervisor renewed its leases. A *ping* is a signal that tests whether the process is alive (`lease_renewal.py`).
+
+A *program* is a subprocess that a job has started. The *sentinel* is a descriptor that becomes readable when the process
+exits.
 """
 
 from __future__ import annotations
@@ -37,10 +40,9 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.isolation import debugging
 from django_pgbus.queues import leases
-from django_pgbus.worker import inheritance
+from django_pgbus.worker import django_setup, inheritance
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines
-from django_pgbus.worker.django_setup import set_up, use_database
 from django_pgbus.worker.reports import ReportReader, Reports
 from django_pgbus.worker.shared_memory import Scoreboard, Vitals, cells_for
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
@@ -55,8 +57,8 @@ MAIN: Final = "django_pgbus.worker.process.main"  # the function that a worker p
 DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2  # makes faulthandler write the stack traces, without the GIL
 # Sent to a worker process whose heartbeat is late, to find out whether it is busy or frozen (see `lease_renewal.py`). A
 # process without a handler ignores SIGURG.
-PROBE_SIGNAL: Final = signal.SIGURG
-ASK_FOR_STACKS: Final = b"?"  # Any single byte on the stacks pipe is a request.
+PING_SIGNAL: Final = signal.SIGURG
+STACKS_REQUEST: Final = b"?"  # Any single byte would do.
 EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
 MAX_STACKS_BYTES: Final = 1 << 16  # Once this much of a dump has been kept, the rest is dropped.
 MAX_ECHO_BYTES: Final = 1 << 16  # the default size of a pipe on Linux, so that one read empties it
@@ -81,22 +83,22 @@ class SupervisedProcess:
         self.id = uuid.uuid4()
         self.name = name
         self.reported = ReportedState()
-        self.asked = ShutdownStage.RUN  # the latest shutdown stage that the supervisor has requested of the process
-        self.killed = False  # the supervisor has sent SIGKILL for a shutdown, as opposed to a timeout
-        self.began = time.monotonic()
-        self.reported_at = self.began  # when the process last reported its state
-        self.heartbeat_at = self.began  # when the process last reported a successful heartbeat
+        self.requested_stage = ShutdownStage.RUN
+        self.is_killed_for_shutdown = False
+        self.started_at = time.monotonic()
+        self.reported_at = self.started_at  # Only state reports count, and not those about jobs.
+        self.heartbeat_at = self.started_at  # Only successful heartbeats count.
         self.stacks = bytearray()  # the stack traces that the process has sent since they were last requested
-        self.sentinel_fired = False  # the descriptor by which `multiprocessing` signals an exit has become readable
+        self.sentinel_fired = False
 
-        # Create the three pipes. The ends named `their_...` go to the new process.
+        # The ends named `their_...` go to the new process.
         our_reports, their_reports = _spawn.Pipe(duplex=False)
         self._stacks, their_stacks = _spawn.Pipe(duplex=True)
         os.set_blocking(self._stacks.fileno(), False)
         self._echoes, their_echoes = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(our_reports)
-        self.pacing = ReadPacing(plan.beat, self.began)
+        self.pacing = ReadPacing(plan.beat, self.started_at)
 
         # Size the shared memory for the most jobs that the process's queue groups can run at once.
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
@@ -124,16 +126,14 @@ class SupervisedProcess:
     def descriptors_to_watch(self, now: float) -> list[int]:
         """Return the file descriptors of this process that should wake the main loop when they become readable."""
         descriptors = []
-        # The sentinel signals the exit. It and the pipes stay readable once the process has closed its end, and would
-        # then keep the loop spinning.
+        # The sentinel and the pipes stay readable once the process has closed its end, and would keep the loop spinning.
         if not self.sentinel_fired:
             descriptors.append(self.process.sentinel)
         if not self._stacks.closed:
             descriptors.append(self._stacks.fileno())
 
         # Waking for each report would cost too much CPU time, so `ReadPacing` lets them accumulate after each read.
-        is_paused = now < self.pacing.paused_until
-        if not is_paused and not self.reader.ended:
+        if now >= self.pacing.paused_until and not self.reader.ended:
             descriptors.append(self.reader.fileno())
         return descriptors
 
@@ -144,8 +144,7 @@ class SupervisedProcess:
         Reports are read even if their pipe was not being watched, so that the supervisor never acts on outdated ones.
         """
         if self.process.sentinel in ready:
-            # Stop watching multiprocessing's sentinel (the descriptor that signals an exit), because it stays readable
-            # from now on. The process may have closed it and still be running.
+            # This does not prove an exit: the process may have closed the descriptor and still be running.
             self.sentinel_fired = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
             self._read_stacks()
@@ -159,8 +158,7 @@ class SupervisedProcess:
         # process is alive, but not that its leases were renewed.
         if self.reported.state_report_count != state_reports_before:
             self.reported_at = time.monotonic()
-            has_heartbeat_failed = self.reported.state.get("database") is False
-            if not has_heartbeat_failed:
+            if not self.reported.has_heartbeat_failed:
                 self.heartbeat_at = self.reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
@@ -169,11 +167,11 @@ class SupervisedProcess:
 
     def ask(self, stage: ShutdownStage) -> None:
         """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
-        if stage <= self.asked:
+        if stage <= self.requested_stage:
             return
-        self.asked = stage
+        self.requested_stage = stage
         if stage == ShutdownStage.KILL:
-            self.killed = True
+            self.is_killed_for_shutdown = True
         self._signal(_SIGNAL_FOR_STAGE[stage])
 
     def kill_for_timeout(self) -> None:
@@ -195,18 +193,18 @@ class SupervisedProcess:
         return self.reported.running
 
     def _read_scoreboard(self) -> None:
-        """Update the record with the jobs that are running at this moment, since the reports of starts are delayed."""
+        # The reports of starts are delayed, but the scoreboard is current.
         self.reported.ids_on_scoreboard = self._scoreboard.running()
 
-    def probe(self) -> None:
+    def ping(self) -> None:
         """
-        Send `PROBE_SIGNAL` to find out whether the process is busy or frozen.
+        Send `PING_SIGNAL` to find out whether the process is busy or frozen.
 
         Unless the process is frozen, its C signal handler writes a byte to a pipe (the echo). If it can get the GIL,
         its Python handler responds too (the answer). A process that echoes but does not answer is *busy* in a C call.
         """
         self.has_echoed()  # Empty the pipe, so that the echo of an earlier signal is not taken for this one.
-        self._signal(PROBE_SIGNAL)
+        self._signal(PING_SIGNAL)
 
     def has_echoed(self) -> bool:
         """Return whether the worker process has received a signal since the last call, which shows that it is not frozen."""
@@ -219,7 +217,7 @@ class SupervisedProcess:
         """Ask the process for the stack traces of its threads. It can respond only if the GIL is available."""
         self.stacks.clear()
         with contextlib.suppress(OSError):
-            os.write(self._stacks.fileno(), ASK_FOR_STACKS)
+            os.write(self._stacks.fileno(), STACKS_REQUEST)
 
     def force_stack_dump(self) -> None:
         """
@@ -228,8 +226,7 @@ class SupervisedProcess:
         A suspended process is skipped. It would dump the stacks on resuming, while its threads are running, and could
         crash. So is an exiting process, which the signal would kill once Python has removed the handler.
         """
-        is_exiting = self.reported.leaving is not None
-        if not self.is_suspended and not is_exiting:
+        if not self.is_suspended and self.reported.announced_exit_code is None:
             self._signal(DUMP_STACKS_SIGNAL)
 
     @property
@@ -260,11 +257,11 @@ class SupervisedProcess:
 
     def end_programs(self, *, orderly: bool) -> None:
         """
-        Kill the subprocesses that the process's jobs started.
+        Kill the programs that the process has left behind, and wait briefly for their exit.
 
-        If the process exited cleanly (`orderly`), subprocesses that have left its process group keep running.
+        If the process exited cleanly (`orderly`), programs that have left its process group keep running.
         """
-        # The marker finds the subprocesses that have left the group. The group's id is the pid of the worker process.
+        # The marker finds the programs that have left the group. The group's id is the pid of the worker process.
         marker = None if orderly else process_group.marker_of(self.id)
         process_group.end_programs(self.pid, marker)
 
@@ -275,7 +272,6 @@ class SupervisedProcess:
                 os.kill(self.pid, number)
 
     def _read_stacks(self) -> None:
-        """Add what has arrived of a stack dump to `stacks`, or close the pipe if the process has closed its end."""
         try:
             chunk = os.read(self._stacks.fileno(), MAX_STACKS_BYTES)
         except BlockingIOError:
@@ -283,14 +279,14 @@ class SupervisedProcess:
         except ConnectionResetError:  # The process exited without reading the request for its stacks.
             chunk = b""
 
-        if not chunk:
+        if not chunk:  # The process has closed its end.
             self._stacks.close()
         elif len(self.stacks) < MAX_STACKS_BYTES:  # The rest of a huge dump is read, but dropped.
             self.stacks += chunk
 
 
 def _start_by_spawning(target: Callable[[], None], name: str) -> BaseProcess:
-    # Not a daemon process, because those may not have children and tasks may need to start processes.
+    # Not a daemon process, because those may not start processes, which a job may need to do.
     process = _spawn.Process(target=target, name=name, daemon=False)
     process.start()
     return process
@@ -316,8 +312,8 @@ def run(
     `worker` and `supervisor` are the ids of this process and of its supervisor. `start_method` is the one that the project
     has chosen for `multiprocessing` in the supervisor, if any.
     """
-    # Start a new process group. Ctrl-C then reaches only the supervisor, and the subprocesses of jobs can finish. The
-    # guard kills those subprocesses after this process has exited, even if the supervisor has died too.
+    # In a process group of its own, the process does not get Ctrl-C, and the programs of its jobs can finish. The guard
+    # kills those programs after this process has exited, even if the supervisor has died too.
     process_group.mark(process_group.marker_of(worker))
     process_group.start_guard(process_group.marker_of(worker))
 
@@ -325,7 +321,7 @@ def run(
     inheritance.detach_from_terminal()
     debugging.explain_breakpoints()
 
-    # Keep this process's start method and its pipes from leaking into the subprocesses of jobs.
+    # Keep this process's start method and its pipes from leaking into the programs of jobs.
     inheritance.forget_start_method()
     for connection in (reports, stacks, echoes):
         os.set_inheritable(connection.fileno(), False)
@@ -340,18 +336,18 @@ def run(
     report_pipe.send(("state", {"state": "starting"}))
 
     with reporting_errors(report_pipe):
-        set_up(plan.project)  # This sets up Django, and so runs the project's code.
-        inheritance.adopt_start_method(start_method)  # Jobs use the project's choice for `multiprocessing`.
+        django_setup.set_up(plan.project)
+        inheritance.adopt_start_method(start_method)
         # This saves the current signal handlers for the forks of jobs, so it must precede the worker's own handlers.
-        inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
+        inheritance.reset_signals_in_forks((*STOP_SIGNALS, PING_SIGNAL), DUMP_STACKS_SIGNAL)
 
         # Let the supervisor renew this process's leases while a C call holds the GIL. It must know the leases on stream
         # entries for that, and this process must know of the renewals, or it would take its leases for expired.
-        _answer_probes(vitals, echoes)
+        _answer_pings(vitals, echoes)
         leases.supervisor_renewals = vitals.renewals
         leases.report_ranges = lambda group, held: report_pipe.send(("ranges", {group: held}))
 
-        use_database(plan.database)  # the alias of the database that has the queues
+        django_setup.use_database(alias=plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
         exit_code = import_string(main)(plan, worker, supervisor, report_pipe, name)
@@ -359,19 +355,19 @@ def run(
     # Tell the supervisor and the guard that this exit is not a crash.
     report_pipe.send(("leaving", exit_code))
     process_group.announce_orderly_exit()
-    leave(exit_code)  # This exits, by force if the normal shutdown hangs.
+    _exit_within_timeout(exit_code)
 
 
-def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
-    """Install the handlers for the signal that the supervisor sends to tell a busy worker process from a frozen one."""
+def _answer_pings(vitals: Vitals, echoes: Connection) -> None:
+    """Let the supervisor tell whether this process is busy in a C call, or frozen."""
     # The echo: Python's C handler writes a byte to this pipe, which needs no GIL. The supervisor empties the pipe only
-    # when it probes, so other signals may fill it.
+    # before a ping, so other signals may fill it.
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
 
     # The answer: this handler runs only once the main thread gets the GIL.
-    signal.signal(PROBE_SIGNAL, lambda number, frame: vitals.answer())
-    signal.siginterrupt(PROBE_SIGNAL, False)  # Restart a job's system call that the probe interrupts.
+    signal.signal(PING_SIGNAL, lambda number, frame: vitals.answer())
+    signal.siginterrupt(PING_SIGNAL, False)  # Restart a job's system call that the ping interrupts.
 
 
 def _serve_stack_dumps(stacks: Connection) -> None:
@@ -381,8 +377,7 @@ def _serve_stack_dumps(stacks: Connection) -> None:
             faulthandler.dump_traceback(file=stacks.fileno(), all_threads=True)
 
 
-def leave(code: int) -> None:
-    """Exit with `code`. If the normal shutdown takes longer than `EXIT_TIMEOUT_SECONDS`, force the exit."""
+def _exit_within_timeout(code: int) -> None:
     # The normal shutdown runs the `atexit` hooks and waits for the threads that jobs have left behind, so it may hang.
     timer = threading.Timer(EXIT_TIMEOUT_SECONDS, exit_now, [code])
     timer.daemon = True
@@ -406,10 +401,9 @@ BYTES_PER_READ: Final = 4096
 class ReadPacing:
     """Sets the pause after each read of one report pipe, from the rate at which the reports arrive."""
 
-    def __init__(self, beat: float, now: float) -> None:
-        """`beat` is the heartbeat interval in seconds."""
-        self._max_pause = min(MAX_PAUSE_SECONDS, beat * MAX_PAUSE_IN_HEARTBEATS)
-        self._read_at = now  # when the last bytes were read
+    def __init__(self, heartbeat_interval: float, now: float) -> None:
+        self._max_pause = min(MAX_PAUSE_SECONDS, heartbeat_interval * MAX_PAUSE_IN_HEARTBEATS)
+        self._read_at = now
         self.paused_until = 0.0  # until this monotonic time, reports do not wake the supervisor
 
     def on_read(self, size: int, now: float, *, has_jobs: bool) -> None:
@@ -423,8 +417,7 @@ class ReadPacing:
 
         pause = 0.0
         if has_jobs:
-            # Wait for as long as `BYTES_PER_READ` take to arrive, at the rate since the previous read.
-            seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / size
+            seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / size  # at the rate since the last read
             pause = min(self._max_pause, seconds_to_accumulate)
 
         self._read_at = now
