@@ -137,15 +137,15 @@ class ProcessPlan:
     """The configuration of one worker process. Times are in seconds and memory is in bytes. It must be picklable."""
 
     queue_groups: tuple[QueueGroupSpec, ...]
-    database: str  # the alias
+    database: str
     lease: float  # VISIBILITY_TIMEOUT
-    beat: float  # the time between two heartbeats
-    poll: float  # the time between two polls of an idle process
+    beat: float
+    poll: float  # the interval while the process is idle
     grace: float  # how long running jobs may take to finish in a shutdown
     # Whether `--grace` or SHUTDOWN_GRACE was set. If not, a Celery task may outlast the grace period.
     is_grace_given: bool = False
-    burst: bool = False  # exit when no job is left
-    reload: bool = False  # restart when the code changes
+    burst: bool = False
+    reload: bool = False
     pool: str = THREAD  # for the sync jobs whose task does not choose
     given_pool: str | None = None  # `--pool`, if it was given
     process_tasks: frozenset[str] = frozenset()  # tasks that are known to choose the process pool

@@ -112,7 +112,7 @@ class ProcessStatus:
     def _common_fields(self) -> dict[str, Any]:
         return {
             "running": sum(group.running for group in self._groups),
-            "superseded": self._completer.superseded,  # how many runs have lost their lease since the start
+            "superseded": self._completer.superseded,
             "state": self.state,
             "listening": self._listener.is_receiving,
         }

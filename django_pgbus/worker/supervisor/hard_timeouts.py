@@ -108,7 +108,7 @@ class HardTimeoutMonitor:
         }
 
         # A run can be held up by a healthy one only if there is one: a running job that is not overdue, or a stream
-        # handler.
+        # handler. The reports do not say whether a handler is running, so assume it of a process that has had stream leases.
         healthy_job_ids = {job.id for job in supervised.held() if job.running} - {run.id for run in overdue}
         has_other_work = bool(healthy_job_ids or supervised.reported.stream_leases)
 

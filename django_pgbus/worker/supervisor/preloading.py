@@ -81,8 +81,8 @@ class Preloader:
         if addresses := self._template.inherited.addresses:
             self._abandon(f"the project connected to {', '.join(addresses)} on import; connect on first use instead")
 
-    def check(self) -> None:
-        """Abandon preloading if the template has ended. The main loop calls this, so the loss is logged at once."""
+    def abandon_if_template_is_lost(self) -> None:
+        """The main loop calls this, so that the loss is logged at once and not only at the next start."""
         if not self._is_abandoned and self._template.is_lost:
             self._abandon("the template process has ended; restart the worker to get a new one")
 

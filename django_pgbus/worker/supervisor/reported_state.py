@@ -138,7 +138,7 @@ class ReportedState:
 
     @property
     def holds_jobs(self) -> bool:
-        """Return whether the process has claimed a job that it has not yet settled or requeued."""
+        """Return whether an exit would leave jobs to requeue. Unlike `held()`, this builds no objects."""
         return bool(self._claims)
 
     @property

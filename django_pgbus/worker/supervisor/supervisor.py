@@ -142,9 +142,9 @@ class Seat:
         # not for long, because the database connection may hang.
         return max(self.start_at, self.repair.created_at + REPAIR_WAIT_SECONDS)
 
-    def count_failure(self, *, after_healthy_run: bool = False) -> float:
+    def count_failure(self, *, after_healthy_process: bool = False) -> float:
         """Count a failed process, and return the seconds until the next start. They grow with each failure in a row."""
-        self.failures = 1 if after_healthy_run else self.failures + 1
+        self.failures = 1 if after_healthy_process else self.failures + 1
         return backoff(self.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
 
@@ -275,7 +275,7 @@ class Supervisor:
         if self._inherits_orphans:
             reap_orphans({supervised.pid for supervised in self._all_supervised()})
         if self._preloader is not None:
-            self._preloader.check()
+            self._preloader.abandon_if_template_is_lost()
 
         self._kill_processes_past_grace(now)
         self._start_due_processes(now)
@@ -315,7 +315,7 @@ class Supervisor:
             if supervised.pacing.paused_until > now:
                 deadlines.append(supervised.pacing.paused_until)
             if not supervised.is_killed_for_shutdown:
-                deadlines.append(self._kill_at(supervised))  # This is infinite until a shutdown begins.
+                deadlines.append(self._kill_at(supervised))
 
         if self.stage == ShutdownStage.RUN:
             for seat in self.seats:
@@ -338,10 +338,10 @@ class Supervisor:
     # --- Start processes ----------------------------------------------------------------------------------------
 
     def _start_due_processes(self, now: float) -> None:
-        if self.stage != ShutdownStage.RUN:  # No process is replaced during a shutdown.
+        if self.stage != ShutdownStage.RUN:
             return
         for seat in self.seats:
-            due_at = seat.due_at  # None if the seat has a process, or is to stay empty.
+            due_at = seat.due_at
             if due_at is not None and now >= due_at:
                 self._start(seat, now)
 
@@ -469,7 +469,7 @@ class Supervisor:
             )
             self._repairs.submit(seat.repair)
 
-        if self.plan.process.burst:  # A burst exits with 1 if anything has failed in any of its processes.
+        if self.plan.process.burst:
             self._burst_has_failures |= _had_failures(reported, exit_code, reason)
 
         if supervised is seat.supervised:
@@ -547,7 +547,7 @@ class Supervisor:
             seat.failures = 0
             return 0.0
 
-        delay = seat.count_failure(after_healthy_run=was_healthy)
+        delay = seat.count_failure(after_healthy_process=was_healthy)
         if self.plan.process.burst and seat.failures >= MAX_BURST_FAILURES:
             return None  # A burst must end, even if its processes keep failing.
         return delay

@@ -100,7 +100,6 @@ class SupervisedProcess:
         self.reader = ReportReader(our_reports)
         self.pacing = ReadPacing(plan.beat, self.started_at)
 
-        # Size the shared memory for the most jobs that the process's queue groups can run at once.
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
         self.vitals = Vitals(sum(map(cells_for, plan.pool_sizes)))
 
@@ -162,7 +161,6 @@ class SupervisedProcess:
                 self.heartbeat_at = self.reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
-        # Begin a pause in which further reports do not wake the main loop, to save CPU time.
         self.pacing.on_read(new_bytes, time.monotonic(), has_jobs=self.reported.has_had_work)
 
     def ask(self, stage: ShutdownStage) -> None:
