@@ -75,9 +75,9 @@ def _files(broker: BrokerConfig) -> Iterator[CheckMessage]:
         path = getattr(broker, key.lower())
         if path and not (os.path.isfile(path) and os.access(path, os.R_OK)):
             # A secret may have been given in place of its path.
-            shown = f" {path!r}" if key in {"TLS_CA", "TLS_CERT"} else ""
+            shown_path = f" {path!r}" if key in {"TLS_CA", "TLS_CERT"} else ""
             yield Warning(
-                f"The {key}{shown} of the broker {broker.alias!r} is not a readable file.",
+                f"The {key}{shown_path} of the broker {broker.alias!r} is not a readable file.",
                 hint="Correct the path or the file's permissions. Without the file, a worker cannot connect.",
                 id="pgbus.W020",
             )

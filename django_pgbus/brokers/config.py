@@ -1,6 +1,9 @@
 """
 Read and validate the `ORIGIN`, `BROKERS`, `REMOTES` and `INBOXES` keys of the `PGBUS` setting.
 
+A subject consists of names that are separated by dots. The broker's *stream* (`STREAM`) stores the messages of all subjects
+that start with `PREFIX`. It is not a pgbus stream.
+
 No error repeats a credential or a server URL, and no traceback includes a frame that holds one.
 """
 
@@ -11,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import combinations
 from os import PathLike, fspath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from django.core.exceptions import ImproperlyConfigured
@@ -21,15 +24,15 @@ from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 
 NATS_TRANSPORT: Final = "django_pgbus.brokers.transports.nats.NatsTransport"
-MEMORY_TRANSPORT: Final = "django_pgbus.brokers.transports.memory.MemoryTransport"
 MAX_SHARDS: Final = 4096
 MAX_SUBJECT_BYTES: Final = 1024  # NATS closes a connection whose protocol line exceeds 4,096 bytes.
 NAME: Final = re.compile(r"[a-z0-9_-]{1,63}")
 
-_FILES: Final = ("CREDENTIALS_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY")
+_FILE_KEYS: Final = ("CREDENTIALS_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY")
+_SECURITY_KEYS: Final = ("USER", "PASSWORD", "TOKEN", *_FILE_KEYS)
 _BROKER_KEYS: Final = (
     *("SERVERS", "STREAM", "PREFIX", "REPLICAS", "MAX_AGE", "TIMEOUT", "ACK_WAIT", "TRANSPORT", "USE_IN_TESTS"),
-    *("USER", "PASSWORD", "TOKEN", *_FILES),
+    *_SECURITY_KEYS,
 )
 
 
@@ -67,12 +70,12 @@ class RemoteConfig:
 
     @property
     def shards(self) -> int:
-        """The number of shards."""
+        """The value of `SHARDS`."""
         return len(self.owners)
 
     @property
     def databases(self) -> tuple[str, ...]:
-        """The names of the databases, each once."""
+        """The `ORIGIN` of each database that has a shard."""
         return tuple(dict.fromkeys(self.owners))
 
 
@@ -85,14 +88,18 @@ class BrokerSubscription:
 
     def takes(self, subject: str) -> bool:
         """Return whether a subject matches. In the pattern, `*` is one name and a final `>` is one or more."""
-        wanted, names = self.subject.split("."), subject.split(".")
-        if wanted[-1] == ">":
-            wanted[-1:] = ["*"] * max(1, len(names) - len(wanted) + 1)
-        return len(wanted) == len(names) and all(want in ("*", name) for want, name in zip(wanted, names, strict=True))
+        pattern = self.subject.split(".")
+        names = subject.split(".")
+        if pattern[-1] == ">":
+            pattern[-1:] = ["*"] * max(1, len(names) - len(pattern) + 1)
+        if len(pattern) != len(names):
+            return False
+        return all(part in ("*", name) for part, name in zip(pattern, names, strict=True))
 
     def overlaps(self, other: BrokerSubscription) -> bool:
         """Return whether any subject matches both patterns."""
-        ours, theirs = self.subject.split("."), other.subject.split(".")
+        ours = self.subject.split(".")
+        theirs = other.subject.split(".")
         for names in zip(ours, theirs, strict=False):
             if ">" in names:
                 return True
@@ -124,19 +131,24 @@ class BrokerSettings:
     inbox_retention: float
 
 
-_cache: tuple[Settings, BrokerSettings | str] | None = None
+class _Cache(NamedTuple):
+    settings: Settings
+    config_or_error: BrokerSettings | str
+
+
+_cache: _Cache | None = None
 
 
 def get_config() -> BrokerSettings:
     """Return the current broker settings. Raise ImproperlyConfigured for the first mistake in them."""
     global _cache
-    settings, cached = get_settings(), _cache
-    if cached is None or cached[0] is not settings:
-        cached = _cache = (settings, _read(settings))
-    config = cached[1]
-    if isinstance(config, str):
-        raise ImproperlyConfigured(config)
-    return config
+    settings = get_settings()
+    cache = _cache
+    if cache is None or cache.settings is not settings:
+        cache = _cache = _Cache(settings, _read(settings))
+    if isinstance(cache.config_or_error, str):
+        raise ImproperlyConfigured(cache.config_or_error)
+    return cache.config_or_error
 
 
 def get_broker(alias: str = "default") -> BrokerConfig:
@@ -176,7 +188,7 @@ def _read(settings: Settings) -> BrokerSettings | str:
         if settings.BROKERS and not origin:
             raise ImproperlyConfigured("PGBUS['BROKERS'] requires PGBUS['ORIGIN'], a unique name for this database.")
         if origin:
-            _name(origin, "PGBUS['ORIGIN']")
+            _check_name(origin, "PGBUS['ORIGIN']")
         brokers = {alias: _broker(alias, value, origin) for alias, value in settings.BROKERS.items()}
         inboxes = {alias: _inbox(alias, value, brokers, origin) for alias, value in settings.INBOXES.items()}
         _require_separate_subjects(inboxes, brokers)
@@ -191,19 +203,19 @@ def _read(settings: Settings) -> BrokerSettings | str:
         return str(error)
 
 
-def _name(value: object, where: str) -> str:
+def _check_name(value: object, where: str) -> None:
     if not isinstance(value, str) or not NAME.fullmatch(value):
         raise ImproperlyConfigured(
             f"{where} must be 1 to 63 lowercase letters, digits, '_' or '-', got {short_repr(value)}."
         )
-    return value
 
 
 class _Section:
     """One entry of `BROKERS`, `REMOTES` or `INBOXES`. None and an empty string mean the default."""
 
     def __init__(self, setting: str, alias: object, values: object, keys: tuple[str, ...]) -> None:
-        self.where = f"PGBUS[{setting!r}][{_name(alias, f'Each key of PGBUS[{setting!r}]')!r}]"
+        _check_name(alias, f"Each key of PGBUS[{setting!r}]")
+        self.where = f"PGBUS[{setting!r}][{alias!r}]"
         if not isinstance(values, Mapping):
             raise ImproperlyConfigured(f"{self.where} must be a dict, got {type(values).__name__}.")
         for key in values:
@@ -216,7 +228,7 @@ class _Section:
 
     def string(self, key: str) -> str | None:
         value = self.values.get(key)
-        if key in _FILES and isinstance(value, PathLike):
+        if key in _FILE_KEYS and isinstance(value, PathLike):
             value = fspath(value)
         if value is not None and not isinstance(value, str):
             raise self.error(key, f"must be a string, got {type(value).__name__}.")
@@ -236,7 +248,7 @@ class _Section:
             raise self.error(key, f"must be True or False, got {short_repr(value)}.")
         return value
 
-    def count(self, key: str, default: int, high: int) -> int:
+    def count(self, key: str, default: int, *, high: int) -> int:
         value = self.values.get(key, default)
         if isinstance(value, str) and re.fullmatch(r"[0-9]{1,9}", value):
             value = int(value)
@@ -244,7 +256,7 @@ class _Section:
             raise self.error(key, f"must be a whole number from 1 to {high}, got {short_repr(value)}.")
         return value
 
-    def seconds(self, key: str, default: float, low: float, high: float) -> float:
+    def seconds(self, key: str, default: float, *, low: float, high: float) -> float:
         value = self.values.get(key, default)
         if isinstance(value, str) and re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):
             value = float(value)
@@ -261,21 +273,29 @@ class _Section:
 
 
 def _broker(alias: str, values: object, origin: str) -> BrokerConfig:
-    section, default = _Section("BROKERS", alias, values, _BROKER_KEYS), BrokerConfig()
+    section = _Section("BROKERS", alias, values, _BROKER_KEYS)
+    default = BrokerConfig()
     config = BrokerConfig(
         alias=alias,
         origin=origin,
         servers=section.strings("SERVERS"),
         stream=section.string("STREAM") or default.stream,
         prefix=section.string("PREFIX") or default.prefix,
-        replicas=section.count("REPLICAS", default.replicas, 5),
-        max_age=section.seconds("MAX_AGE", default.max_age, 0, 100 * 365 * 86400),
-        timeout=section.seconds("TIMEOUT", default.timeout, 0.1, 300),
-        ack_wait=section.seconds("ACK_WAIT", default.ack_wait, 0.1, 3600),
+        replicas=section.count("REPLICAS", default.replicas, high=5),
+        max_age=section.seconds("MAX_AGE", default.max_age, low=0, high=100 * 365 * 86400),
+        timeout=section.seconds("TIMEOUT", default.timeout, low=0.1, high=300),
+        ack_wait=section.seconds("ACK_WAIT", default.ack_wait, low=0.1, high=3600),
         transport=section.string("TRANSPORT") or default.transport,
         use_in_tests=section.flag("USE_IN_TESTS"),
-        **{key.lower(): section.string(key) for key in ("USER", "PASSWORD", "TOKEN", *_FILES)},
+        **{key.lower(): section.string(key) for key in _SECURITY_KEYS},
     )
+    _check_servers(section, config)
+    _check_stream(section, config)
+    _check_security(section, config)
+    return config
+
+
+def _check_servers(section: _Section, config: BrokerConfig) -> None:
     for number, server in enumerate(config.servers, 1):
         if "@" in server:
             raise section.error(
@@ -287,28 +307,33 @@ def _broker(alias: str, values: object, origin: str) -> BrokerConfig:
             raise section.error("SERVERS", f"expects nats://host:port or tls://host:port, but URL {number} is neither.")
     if config.transport == NATS_TRANSPORT and not config.servers:
         raise section.error("SERVERS", "must list at least one server, such as 'nats://broker.internal:4222'.")
+
+
+def _check_stream(section: _Section, config: BrokerConfig) -> None:
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,63}", config.stream):
         raise section.error("STREAM", f"must be 1 to 63 letters, digits, '_' or '-', got {short_repr(config.stream)}.")
     if problem := subject_problem(config.prefix):
         raise section.error("PREFIX", f"is invalid. {problem}")
     if 0 < config.max_age < 1:
         raise section.error("MAX_AGE", "must be at least 1 second, or 0 to keep messages forever.")
+
+
+def _check_security(section: _Section, config: BrokerConfig) -> None:
     if bool(config.user) != bool(config.password):
         raise ImproperlyConfigured(f"{section.where} must have both USER and PASSWORD, or neither.")
     if sum(map(bool, (config.user, config.token, config.credentials_file))) > 1:
         raise ImproperlyConfigured(f"{section.where} must have only one of USER, TOKEN and CREDENTIALS_FILE.")
     if config.tls_key and not config.tls_cert:
         raise section.error("TLS_KEY", "requires TLS_CERT.")
-    for key in _FILES:
-        if "-----" in (section.string(key) or ""):
+    for key in _FILE_KEYS:
+        if "-----" in (section.string(key) or ""):  # as in "-----BEGIN CERTIFICATE-----"
             raise section.error(key, "must be the path of a file, not its contents.")
-    return config
 
 
 def _is_nats_url(server: str) -> bool:
     try:
         url = urlsplit(server)
-        has_address = bool(url.hostname) and url.port != 0
+        has_address = bool(url.hostname) and url.port != 0  # Reading an invalid port raises ValueError.
     except ValueError:
         return False
     return has_address and url.scheme in {"nats", "tls"} and not (url.path.strip("/") or url.query or url.fragment)
@@ -316,7 +341,12 @@ def _is_nats_url(server: str) -> bool:
 
 def _remote(alias: str, values: object, brokers: Mapping[str, BrokerConfig]) -> RemoteConfig:
     section = _Section("REMOTES", alias, values, ("BROKER", "SHARDS", "DATABASES"))
-    shards = section.count("SHARDS", 64, MAX_SHARDS)
+    owners = _shard_owners(section, shards=section.count("SHARDS", default=64, high=MAX_SHARDS))
+    return RemoteConfig(alias=alias, broker=section.broker(brokers).alias, owners=owners)
+
+
+def _shard_owners(section: _Section, shards: int) -> tuple[str, ...]:
+    """Read `DATABASES`, which either maps each database to its shards, or names the one database that has them all."""
     databases = section.values.get("DATABASES")
     if isinstance(databases, (str, list, tuple)) and len(names := section.strings("DATABASES")) == 1:
         databases = {names[0]: range(shards)}
@@ -327,22 +357,20 @@ def _remote(alias: str, values: object, brokers: Mapping[str, BrokerConfig]) -> 
             "{'east': range(0, 32), 'west': range(32, 64)}.",
         )
     owners: dict[int, str] = {}
-    for name, owned in databases.items():
-        _name(name, f"Each name in {section.where}['DATABASES']")
-        if not isinstance(owned, (range, list, tuple, set, frozenset)):
+    for name, its_shards in databases.items():
+        _check_name(name, f"Each name in {section.where}['DATABASES']")
+        if not isinstance(its_shards, (range, list, tuple, set, frozenset)):
             raise section.error(
-                "DATABASES", f"expects a range or list of shards for {name!r}, got {short_repr(owned)}."
+                "DATABASES", f"expects a range or list of shards for {name!r}, got {short_repr(its_shards)}."
             )
-        for shard in owned:
+        for shard in its_shards:
             if type(shard) is not int or not 0 <= shard < shards:
                 raise section.error("DATABASES", f"expects shards from 0 to {shards - 1}, got {short_repr(shard)}.")
             if owners.setdefault(shard, name) != name:
                 raise section.error("DATABASES", f"gives shard {shard} to both {owners[shard]!r} and {name!r}.")
     if missing := [shard for shard in range(shards) if shard not in owners]:
         raise section.error("DATABASES", f"must assign all {shards} shards. Unassigned: {short_repr(missing)}.")
-    return RemoteConfig(
-        alias=alias, broker=section.broker(brokers).alias, owners=tuple(owners[shard] for shard in range(shards))
-    )
+    return tuple(owners[shard] for shard in range(shards))
 
 
 def _inbox(alias: str, values: object, brokers: Mapping[str, BrokerConfig], origin: str) -> InboxConfig:
@@ -369,14 +397,16 @@ def _inbox(alias: str, values: object, brokers: Mapping[str, BrokerConfig], orig
     )
 
 
+def _share_stream(first: BrokerConfig, second: BrokerConfig) -> bool:
+    return first is second or (first.stream == second.stream and not set(first.servers).isdisjoint(second.servers))
+
+
 def _require_separate_subjects(inboxes: Mapping[str, InboxConfig], brokers: Mapping[str, BrokerConfig]) -> None:
     """Refuse inboxes that would both get a message. Each records its own ids, so neither would see a duplicate."""
     for first, second in combinations(inboxes.values(), 2):
-        broker, other = brokers[first.broker], brokers[second.broker]
-        same_stream = broker is other or (
-            broker.stream == other.stream and not set(broker.servers).isdisjoint(other.servers)
-        )
-        if same_stream and first.subscription.overlaps(second.subscription):
+        if _share_stream(brokers[first.broker], brokers[second.broker]) and first.subscription.overlaps(
+            second.subscription
+        ):
             raise ImproperlyConfigured(
                 f"PGBUS['INBOXES'] has inboxes with overlapping subjects: {first.alias!r} reads "
                 f"{first.subscription.subject!r} and {second.alias!r} reads {second.subscription.subject!r}. Both would "

@@ -43,8 +43,10 @@ MAX_DEPTH: Final = normalize.MAX_DEPTH + 2  # The body adds levels around a payl
 
 _KINDS: Final = ("task", "topic", "stream")
 _CALL_MEMBERS: Final = frozenset({"task", "args", "kwargs", TYPES})
+# Times outside this range overflow when they are converted to another time zone.
 _EARLIEST: Final = datetime(1, 1, 3, tzinfo=UTC)
 _LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC)
+# `Task.using()` accepts an `expires` within this range, in seconds.
 _MIN_EXPIRES: Final = 1e-6
 _MAX_EXPIRES: Final = 1e9 - 1
 
@@ -71,7 +73,8 @@ class JobMessage(NamedTuple):
         """Return the arguments of `Task.using()` for an enqueue at `now`. A job that arrives too late expires at once."""
         expires = None
         if self.expires_at is not None:
-            remaining = (self.expires_at - max(now, self.run_after or now)).total_seconds()
+            due_at = max(now, self.run_after or now)
+            remaining = (self.expires_at - due_at).total_seconds()
             expires = min(max(remaining, _MIN_EXPIRES), _MAX_EXPIRES)
         options = {
             "queue_name": self.queue,
@@ -85,7 +88,7 @@ class JobMessage(NamedTuple):
 
 
 class EventMessage(NamedTuple):
-    """A request to publish an event."""
+    """A body with the member "topic". `context` is the middleware context, by middleware name."""
 
     topic: str
     payload: Any
@@ -94,7 +97,7 @@ class EventMessage(NamedTuple):
 
 
 class EntryMessage(NamedTuple):
-    """A request to append an entry to a stream."""
+    """A body with the member "stream". Its payload is plain JSON, because "types" does not apply to it."""
 
     stream: str
     payload: Any
@@ -158,17 +161,17 @@ def parse(body: bytes) -> ParsedMessage:
     document = _document(body)
     kinds = [kind for kind in _KINDS if document.get(kind) is not None]
     if len(kinds) != 1:
-        found = " and ".join(f'"{kind}"' for kind in kinds) or "none of them"
-        raise InvalidMessage(f'The body must have exactly one of "task", "topic" and "stream", got {found}.')
+        members = " and ".join(f'"{kind}"' for kind in kinds) or "none of them"
+        raise InvalidMessage(f'The body must have exactly one of "task", "topic" and "stream", got {members}.')
     if kinds[0] == "task":
         return _job(document)
     if kinds[0] == "stream":
         return EntryMessage(_checked(document, "stream", check_stream_name), document.get("payload"))
     return EventMessage(
-        _checked(document, "topic", check_topic),
-        _restored({"payload": document.get("payload")}, document)["payload"],
-        _container(document, "headers", dict),
-        _container(document, "context", dict),
+        topic=_checked(document, "topic", check_topic),
+        payload=_restore_types({"payload": document.get("payload")}, document)["payload"],
+        headers=_container(document, "headers", dict),
+        context=_container(document, "context", dict),
     )
 
 
@@ -200,7 +203,7 @@ def _document(body: bytes) -> dict[str, Any]:
     too_deep = f"The body is nested more than {MAX_DEPTH} levels deep."
     try:
         document = _decode(body.decode())
-    except InvalidMessage:
+    except InvalidMessage:  # The body has NaN or Infinity. The clause for ValueError would replace this error.
         raise
     except UnicodeDecodeError as error:
         problem = f"The body must be UTF-8, but byte {error.start} is not."
@@ -213,6 +216,7 @@ def _document(body: bytes) -> dict[str, Any]:
     else:
         if not isinstance(document, dict):
             problem = f"The body must be a JSON object, got {type(document).__name__}."
+        # Counting the brackets spares most bodies the walk through all their values.
         elif body.count(b"[") + body.count(b"{") > MAX_DEPTH and normalize.deeper_than(MAX_DEPTH, document):
             problem = too_deep
         else:
@@ -222,21 +226,21 @@ def _document(body: bytes) -> dict[str, Any]:
 
 def _job(document: dict[str, Any]) -> JobMessage:
     call = {"args": _container(document, "args", list), "kwargs": _container(document, "kwargs", dict)}
-    _restored(call, document)
+    _restore_types(call, document)
     task = _checked(document, "task", checked_task_path)
-    if document.keys() <= _CALL_MEMBERS:  # the common case
-        return JobMessage(task, call["args"], call["kwargs"], {})
+    if document.keys() <= _CALL_MEMBERS:  # Most jobs have no options, and skip the checks below.
+        return JobMessage(task, call["args"], call["kwargs"], context={})
     return JobMessage(
-        task,
-        call["args"],
-        call["kwargs"],
-        _container(document, "context", dict),
-        _checked(document, "queue", policy.checked_queue),
-        _checked(document, "priority", policy.checked_priority),
-        _checked(document, "run_after", _moment),
-        _checked(document, "max_attempts", policy.checked_max_attempts),
-        _checked(document, "timeout", policy.checked_timeout),
-        _checked(document, "expires_at", _moment),
+        task=task,
+        args=call["args"],
+        kwargs=call["kwargs"],
+        context=_container(document, "context", dict),
+        queue=_checked(document, "queue", policy.checked_queue),
+        priority=_checked(document, "priority", policy.checked_priority),
+        run_after=_checked(document, "run_after", _parse_time),
+        max_attempts=_checked(document, "max_attempts", policy.checked_max_attempts),
+        timeout=_checked(document, "timeout", policy.checked_timeout),
+        expires_at=_checked(document, "expires_at", _parse_time),
     )
 
 
@@ -258,8 +262,12 @@ def _container(document: dict[str, Any], name: str, kind: type) -> Any:
     return value
 
 
-def _restored(data: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]:
-    """Apply the document's "types" to `data`. The other members are left out, so that no path can lead to them."""
+def _restore_types(data: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]:
+    """
+    Turn the strings that "types" lists into UUIDs, decimals and so on, in place.
+
+    `data` has only the arguments or the payload, so that no path in "types" can lead to the document's other members.
+    """
     if (types := document.get(TYPES)) is not None:
         if not isinstance(types, list):
             raise InvalidMessage(f'The member "{TYPES}" must be an array, got {type(types).__name__}.')
@@ -274,7 +282,7 @@ def _restored(data: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]:
     return data
 
 
-def _moment(value: Any) -> datetime:
+def _parse_time(value: Any) -> datetime:
     try:
         moment = datetime.fromisoformat(value)
         if moment.tzinfo is not None:

@@ -1,4 +1,4 @@
-"""Log lines about inboxes."""
+"""The log line for each signal about inboxes. In a text, `{message|messages}` is the singular and the plural."""
 
 from __future__ import annotations
 

@@ -1,8 +1,13 @@
-"""The statements of inboxes and relays."""
+"""
+The statements of inboxes.
+
+`pgbus_inbox_messages` has the id of each received message, so that a duplicate is recognised. `pgbus_inboxes` has one row
+for each inbox, to which all its workers report. The JSON in its column `status` has the fields of the broker's last
+`BrokerStatus`, and two more: `last_fetched`, the broker's id of the last fetched message, and `lost_at`, the time at which
+a worker last found that the broker had lost data.
+"""
 
 from django_pgbus.postgres import Statement
-
-# --- The statements of inboxes ------------------------------------------------------------------------------
 
 # Returns the ids that are new. An insert waits for an open transaction that has inserted the same id, so two batches
 # with common ids would deadlock unless both insert in the same order.
@@ -17,6 +22,7 @@ RECORD = Statement(
     """
 )
 
+# Stores each refused message like a job that gave up in its first attempt. The reason takes the place of the traceback.
 DEAD_LETTER = Statement(
     sql="""
     INSERT INTO pgbus_dead_letters (queue, task, backend, payload, attempts, errors, reason)
@@ -34,7 +40,8 @@ DEAD_LETTER = Statement(
     """
 )
 
-# The first caller's identity is kept. `is_new` holds until a worker has reported an answer from the broker.
+# Gives the inbox a random identity, by which a second database with the same ORIGIN is noticed, and returns how far it had
+# read. The first caller's identity is kept. `is_new` holds until a worker has reported an answer from the broker.
 IDENTIFY = Statement(
     sql="""
     INSERT INTO pgbus_inboxes AS state (name, identity, updated_at, status)
@@ -49,8 +56,8 @@ IDENTIFY = Statement(
     locks=("inboxes",),
 )
 
-# `status` is NULL if the broker has not answered since the last update. `failing_for` is NULL if it is available.
-# The member `lost_at` of the stored status is when a worker last found that the broker had lost data.
+# Merges one worker's report into the inbox's row. Times are passed as seconds ago, so that only the database's clock counts.
+# The parameter `status` is NULL until the worker has read one. `failing_for` is NULL if the broker is available.
 SAVE_STATE = Statement(
     sql="""
     INSERT INTO pgbus_inboxes AS state (name, updated_at, contacted_at, received_at, error, failing_since, accepted,
@@ -70,11 +77,13 @@ SAVE_STATE = Statement(
         contacted_at = greatest(state.contacted_at, excluded.contacted_at),
         received_at = greatest(state.received_at, excluded.received_at),
         error = excluded.error,
+        -- An outage counts from the earliest failure that any worker has reported.
         failing_since = CASE WHEN excluded.error <> '' THEN least(state.failing_since, excluded.failing_since) END,
         accepted = state.accepted + excluded.accepted,
         duplicates = state.duplicates + excluded.duplicates,
         rejected = state.rejected + excluded.rejected,
         dead_lettered = state.dead_lettered + excluded.dead_lettered,
+        -- The next fetch resets the broker's count of dropped messages, so a report of 0 keeps the last loss.
         dropped = coalesce(nullif(excluded.dropped, 0), state.dropped),
         dropped_at = coalesce(excluded.dropped_at, state.dropped_at),
         status = coalesce(%(status)s::text::jsonb, state.status)
@@ -85,6 +94,8 @@ SAVE_STATE = Statement(
     locks=("inboxes",),
 )
 
+# Deletes one batch of old ids. `after` is the `reached` of the previous batch, and the subquery hides the limit from the
+# planner; see `next_batch()`.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_inbox_messages
@@ -102,8 +113,6 @@ PURGE = Statement(
     locks=("inbox_messages",),
 )
 
-
-# --- The SQL for `stats.py` ---------------------------------------------------------------------------------
 
 # Reads the last report of each named inbox. Ages use the database's clock, which also set the timestamps. A loss
 # of messages is reported for a day, since nothing records that an operator has repaired it.

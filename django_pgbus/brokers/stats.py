@@ -23,7 +23,7 @@ MAX_REPORT_AGE_SECONDS: Final = 180.0
 
 
 class InboxHealth(StrEnum):
-    """Whether an inbox receives messages."""
+    """The state that the admin, the metrics and the health report show for an inbox."""
 
     READING = "reading"
     FAILING = "failing"  # Its workers cannot use the broker.
@@ -43,7 +43,7 @@ class InboxStats:
     pending: int | None = None  # messages at the broker that the inbox has not acknowledged
     dropped: int = 0  # The broker deleted at most this many unread messages, in a loss noticed within the last day.
     lost: bool = False  # Within the last day, the broker was found to have lost an unknown number of messages.
-    read_sequence: int = 0  # see `BrokerStatus`
+    read_sequence: int = 0  # No message up to this number in the broker's stream waits for its first delivery.
     report_age: float | None = None
     contact_age: float | None = None
     message_age: float | None = None
@@ -56,7 +56,7 @@ class InboxStats:
 
     @property
     def health(self) -> InboxHealth:
-        """Whether the inbox receives messages."""
+        """The inbox's state. The error in an old report is ignored, because no worker is left to clear it."""
         if self.report_age is None or self.report_age > MAX_REPORT_AGE_SECONDS:
             return InboxHealth.NO_WORKER
         return InboxHealth.FAILING if self.error else InboxHealth.READING
@@ -72,7 +72,7 @@ class RelayStats:
 
     @property
     def name(self) -> str:
-        """The relay's consumer group, as STREAM/GROUP."""
+        """The relay has no name of its own, so it is shown under that of its consumer group."""
         return f"{self.relay.stream}/{self.relay.group}"
 
     @property
@@ -84,7 +84,7 @@ class RelayStats:
 
 
 def has_inboxes() -> bool:
-    """Return whether an inbox is configured."""
+    """Answer from the raw setting, without validating its entries."""
     return bool(get_settings().INBOXES)
 
 
@@ -92,11 +92,11 @@ def inboxes() -> list[InboxStats]:
     """Return the configured inboxes by name. This takes one query, or none if there are no inboxes."""
     if not has_inboxes():
         return []
-    configured = get_config().inboxes
-    reports = {row.name: row._asdict() for row in sql.INBOXES.rows(names=list(configured))}
+    configs = get_config().inboxes
+    reports = {row.name: row._asdict() for row in sql.INBOXES.rows(names=list(configs))}
     for report in reports.values():
-        del report["name"]
-    return [InboxStats(config=configured[name], **reports.get(name, {})) for name in sorted(configured)]
+        del report["name"]  # The other columns are the fields of InboxStats.
+    return [InboxStats(config=configs[name], **reports.get(name, {})) for name in sorted(configs)]
 
 
 def declared_relays() -> list[Relay]:
@@ -106,12 +106,13 @@ def declared_relays() -> list[Relay]:
 
 def relays() -> list[RelayStats]:
     """Return the first `MAX_RELAYS` relays with the state of their consumer groups, in a fixed number of queries."""
-    shown = declared_relays()[:MAX_RELAYS]
-    if not shown:
+    declarations = declared_relays()[:MAX_RELAYS]
+    if not declarations:
         return []
-    streams = {stream.name: stream for stream in stream_stats.with_names({relay.stream for relay in shown})}
+    stream_names = {relay.stream for relay in declarations}
+    streams = {stream.name: stream for stream in stream_stats.with_names(stream_names)}
     groups = {(stream.name, group.name): group for stream in streams.values() for group in stream.groups}
     return [
         RelayStats(relay=relay, stream=streams.get(relay.stream), group=groups.get((relay.stream, relay.group)))
-        for relay in shown
+        for relay in declarations
     ]

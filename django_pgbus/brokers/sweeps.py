@@ -14,7 +14,7 @@ MAX_ROWS: Final = 10_000
 
 def purge_ids(bookmark: Bookmark | None = None) -> int:
     """
-    Delete the message ids that are older than `INBOX_RETENTION`, and return the number deleted.
+    Return the number of ids deleted. A message that arrives again after that is no longer recognised as a duplicate.
 
     Locks: inbox_messages (SKIP LOCKED).
     """

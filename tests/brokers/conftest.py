@@ -6,8 +6,8 @@ import uuid
 
 import pytest
 
-from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.transports import reset_transports
+from tests.support.transports import MEMORY_TRANSPORT
 from tools.brokers.cluster import NatsCluster, NatsServerMissing, find_server
 
 

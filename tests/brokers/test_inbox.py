@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from django_pgbus import Stream
 from django_pgbus.brokers import sweeps
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import RECEIVE_AGAIN, receiving, redrive
 from django_pgbus.brokers.inbox.dead_letters import unescaped
 from django_pgbus.brokers.transports import Incoming, get_transport
@@ -32,6 +32,7 @@ from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job, message
 from tests.brokers.inboxes import receive
 from tests.events import sample_handlers
 from tests.support.sessions import execute, sessions
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = pytest.mark.django_db
 committed = pytest.mark.django_db(transaction=True)

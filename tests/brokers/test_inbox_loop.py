@@ -7,7 +7,7 @@ import threading
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import state
 from django_pgbus.brokers.inbox.loop import SHORT_FETCH_SECONDS, Fetcher
 from django_pgbus.brokers.models import ReceivedMessage
@@ -18,6 +18,7 @@ from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
 from tests.brokers.inboxes import running, signals_logged
 from tests.support.sessions import execute
+from tests.support.transports import MEMORY_TRANSPORT
 from tests.support.waiting import until
 
 committed = pytest.mark.django_db(transaction=True)

@@ -34,7 +34,6 @@ from django_pgbus import (
 )
 from django_pgbus.brokers import apps as brokers_app
 from django_pgbus.brokers import envelope, relays
-from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare, shard_of
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.compat import InvalidTask
@@ -48,6 +47,7 @@ from django_pgbus.tasks import tracing
 from django_pgbus.testing import consume_stream
 from tests.processes.support.harness import execute
 from tests.support.following import empty_registries
+from tests.support.transports import MEMORY_TRANSPORT
 
 SETTINGS = {
     "ORIGIN": "shop",

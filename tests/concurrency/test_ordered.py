@@ -22,7 +22,7 @@ from django_pgbus import (
     set_concurrency_limit,
     task,
 )
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.compat import InvalidTask
 from django_pgbus.concurrency import handover
@@ -45,6 +45,7 @@ from tests.support.constrained import enqueue, expire_job_and_slot_leases, parke
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter, release, requeue, state
 from tests.support.running import run_burst
 from tests.support.sessions import execute
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = COMMITTED
 

@@ -17,7 +17,6 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus import Batch, cancel, unschedule, workflows
-from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.formats.document import with_job_options
 from django_pgbus.jobs import operations, recover
 from django_pgbus.tasks import redriving
@@ -29,6 +28,7 @@ from tests.jobs.ways import REFUSED, assert_applies, left_behind, result_of
 from tests.processes.support.harness import TIMEOUT_SECONDS, started, value
 from tests.support import constrained, queueing, waiting
 from tests.support.sessions import execute
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

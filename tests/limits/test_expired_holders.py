@@ -22,7 +22,7 @@ from django_pgbus import (
     task,
     workflows,
 )
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, Message
@@ -38,6 +38,7 @@ from tests.support.constrained import enqueue, keys, run, slots
 from tests.support.queueing import COMMITTED, dead_letter, fail, snooze, state
 from tests.support.sessions import execute
 from tests.support.statements import LockGuard
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = COMMITTED
 

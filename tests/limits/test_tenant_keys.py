@@ -6,7 +6,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import BatchError, JobNotUnique
 from django_pgbus.jobs import constraints, operations
@@ -16,6 +16,7 @@ from django_pgbus.tasks import late_binding, redriving
 from django_pgbus.tasks.middleware import TenantAware
 from tests.brokers import inbox_tasks as tasks
 from tests.support import queueing
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = pytest.mark.django_db
 

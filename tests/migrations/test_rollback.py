@@ -26,7 +26,6 @@ from django_pgbus import (
     task,
     workflows,
 )
-from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare
 from django_pgbus.models import ReceivedMessage
 from django_pgbus.streams import logs
@@ -37,6 +36,7 @@ from tests.migrations.ours import OURS
 from tests.support.following import a_stream, empty_registries
 from tests.support.requirements import requiring
 from tests.support.sessions import execute
+from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = pytest.mark.django_db
 

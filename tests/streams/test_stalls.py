@@ -13,7 +13,6 @@ from django.test.utils import CaptureQueriesContext
 from django.utils.html import escape
 
 from django_pgbus import __version__
-from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.relays import relay
 from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, Release, RoutedEntry
@@ -39,6 +38,7 @@ from tests.support.following import a_group
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.stream_rows import a_stream, age, append, skip
+from tests.support.transports import MEMORY_TRANSPORT
 from tests.support.unimported import unimported_streams  # noqa: F401
 from tests.support.waiting import TIMEOUT_SECONDS, until
 

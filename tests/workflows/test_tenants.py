@@ -12,7 +12,7 @@ import pytest
 import django_pgbus
 from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, schedule, task, workflows
 from django_pgbus.actions.workflows import SEND
-from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.events import sql as event_sql
 from django_pgbus.exceptions import InvalidSchedule
@@ -27,6 +27,7 @@ from tests.support import queueing
 from tests.support.factories import BlockedExecutionFactory
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import state
+from tests.support.transports import MEMORY_TRANSPORT
 from tests.workflows.waiting import dying_after_commit, receives, result, run_next, sleeper, unread
 
 pytestmark = queueing.COMMITTED

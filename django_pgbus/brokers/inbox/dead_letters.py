@@ -60,8 +60,9 @@ def _payload(inbox: str, id: str, message: Incoming, verdict: RefusedMessage) ->
 
 def _destination() -> tuple[str, str]:
     """Return the backend and the queue of the dead letters: the defaults, unless the settings rule them out."""
-    for alias in sorted(task_backends, key=lambda alias: alias != DEFAULT_TASK_BACKEND_ALIAS):
+    aliases_default_first = sorted(task_backends, key=lambda alias: alias != DEFAULT_TASK_BACKEND_ALIAS)
+    for alias in aliases_default_first:
         if isinstance(backend := task_backends[alias], PgbusBackend):
-            queues = backend.queues or {DEFAULT_TASK_QUEUE_NAME}
+            queues = backend.queues or {DEFAULT_TASK_QUEUE_NAME}  # A backend without a list allows every queue.
             return alias, DEFAULT_TASK_QUEUE_NAME if DEFAULT_TASK_QUEUE_NAME in queues else min(queues)
     return DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME

@@ -3,6 +3,8 @@ Decide what a message asks for, and whether its inbox allows that.
 
 Anyone who can write to the broker chooses the bytes. The stored payload is therefore never copied from the message. It is
 encoded again from the arguments alone, so that a message cannot bring chain links or other members that name code.
+
+A `Document` has what a job stores around its payload: here, the trace and the middleware context.
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ MAX_REASON_LENGTH: Final = 1000
 
 
 class JobToEnqueue(NamedTuple):
-    """A job. `task` has the sender's overrides."""
+    """A job that the inbox allows. `task` has the sender's overrides."""
 
     task: AnyTask
     payload: Payload
@@ -80,7 +82,7 @@ class Examiner:
 
     def examine(self, message: Incoming) -> Verdict:
         """Return what to store for a message. Its id is not examined."""
-        has_secrets = True
+        has_secrets = True  # until the message is known to be a job without sensitive arguments or context
         try:
             parsed = envelope.parse(message.body)
             if isinstance(parsed, envelope.JobMessage):
@@ -106,7 +108,7 @@ class Examiner:
             raise MessageRefused(f"The task {path} cannot be imported ({type(error).__name__}: {error}).") from None
         if not isinstance(backend := task.get_backend(), PgbusBackend):
             raise MessageRefused(f"The task {path} must use a PgbusBackend, but uses {type(backend).__name__}.")
-        checked_path(task)
+        checked_path(task)  # This raises if a worker could not import the task.
         self._tasks[path] = task
         self._takes_locks[path] = any(rule.locks_at_enqueue for rule in rules.rules_of(task))
         return task
@@ -121,7 +123,8 @@ class Examiner:
         is_late = job.expires_at is not None and job.expires_at <= self._now
         group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after, is_late)
         document = self._document(job.context, message)
-        return JobToEnqueue(task, payload, document, group, is_ordered or self._takes_locks[job.task], has_secrets)
+        takes_locks = is_ordered or self._takes_locks[job.task]
+        return JobToEnqueue(task, payload, document, group, takes_locks, has_secrets)
 
     def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:
         if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):
@@ -134,8 +137,8 @@ class Examiner:
         """Return the message's trace, and its context for the middleware that is installed here."""
         if not (context or message.headers):
             return PLAIN
-        known = {name: value for name, value in context.items() if name in self._middleware and value is not None}
-        return Document(context=middleware.encode_context(known), trace=envelope.trace_headers(message.headers))
+        own_context = {name: value for name, value in context.items() if name in self._middleware and value is not None}
+        return Document(context=middleware.encode_context(own_context), trace=envelope.trace_headers(message.headers))
 
     def _not_listed(self, kind: str, name: str, key: str) -> MessageRefused:
         return MessageRefused(

@@ -1,4 +1,13 @@
-"""The loop that stores the batches of all inboxes of a process, on one connection."""
+"""
+The threads that move messages from brokers into the database.
+
+Each inbox has a `Fetcher`, which fetches batches of messages, and acknowledges them once they are stored. It also reads the
+broker's *status* from time to time. Its `contact` holds that status and whether the broker answers. One `InboxLoop` stores
+the batches of all inboxes of the process on one connection, and *saves* each inbox's contact and totals for operators.
+
+The broker numbers its messages with a *sequence*. A message is *dropped* if the broker's retention deletes it unread. The
+broker has *lost* data if it no longer has messages that it should have, as after a power cut.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +37,14 @@ STEP_SECONDS: Final = 1.0  # how often the loop looks whether a state is due to 
 @dataclass(slots=True)
 class _RunningInbox:
     fetcher: Fetcher
-    unsaved: Counter[str] = field(default_factory=Counter)
+    unsaved_totals: Counter[str] = field(default_factory=Counter)
     received_at: float | None = None
-    saved: BrokerContact = field(default_factory=BrokerContact)
+    saved_contact: BrokerContact = field(default_factory=BrokerContact)
     saved_at: float = float("-inf")
 
     @property
     def has_news(self) -> bool:
-        return bool(self.unsaved) or self.fetcher.contact.status is not self.saved.status
+        return bool(self.unsaved_totals) or self.fetcher.contact.status is not self.saved_contact.status
 
 
 class InboxLoop(ConnectedLoop):
@@ -66,11 +75,13 @@ class InboxLoop(ConnectedLoop):
     @property
     def drained(self) -> bool:
         """Return whether `drain()` was called and all fetched messages are stored, acknowledged and counted."""
-        # The broker's last status is worth saving too, but not worth waiting for a database that is down.
-        return all(
-            inbox.fetcher.drained and not (inbox.unsaved if self._failures else inbox.has_news)
-            for inbox in self._inboxes
-        )
+        for inbox in self._inboxes:
+            if not inbox.fetcher.drained or inbox.unsaved_totals:
+                return False
+            # The broker's last status is worth saving too, but not worth waiting for a database that is down.
+            if inbox.has_news and not self._failures:
+                return False
+        return True
 
     def is_empty_since(self, moment: float) -> bool:
         """Return whether nothing waits to be stored, and every available broker was found empty after `moment`."""
@@ -86,7 +97,7 @@ class InboxLoop(ConnectedLoop):
         self.wake()
 
     def run(self) -> None:
-        """Start the fetchers, and store their batches until `stop()` is called."""
+        """Run until `stop()` is called. The fetchers are then told to stop, but their threads are not joined."""
         for fetcher in self._fetchers:
             threading.Thread(target=fetcher.run, name=f"pgbus-inbox-{fetcher.inbox.alias}", daemon=True).start()
         try:
@@ -101,7 +112,7 @@ class InboxLoop(ConnectedLoop):
         self._is_identified = False  # The database may have been replaced.
 
     def work(self) -> float:
-        """Store one batch of each inbox that has one, and save the states that are due."""
+        """Store at most one batch of each inbox, so that a busy inbox cannot starve the others."""
         if not self._is_identified:
             for fetcher in self._fetchers:
                 fetcher.identify(state.identify(fetcher.inbox.alias))
@@ -115,11 +126,12 @@ class InboxLoop(ConnectedLoop):
         return STEP_SECONDS
 
     def _store(self, inbox: _RunningInbox) -> None:
-        fetcher, batch = inbox.fetcher, receiving.ReceivedBatch()
+        fetcher = inbox.fetcher
+        batch = receiving.ReceivedBatch()
         try:
             receiving.store(fetcher.inbox, fetcher.fetched[0], batch)
-        finally:
-            inbox.unsaved += batch.totals
+        finally:  # After a database error, a part of the batch may have committed.
+            inbox.unsaved_totals += batch.totals
             self._dead_lettered += batch.totals["dead_lettered"]
             self.close_other_connections()
         inbox.received_at = time.monotonic()
@@ -131,10 +143,11 @@ class InboxLoop(ConnectedLoop):
 
     def _save_if_due(self, inbox: _RunningInbox) -> None:
         """Save the state at once after a loss or a change of availability, soon if there is news, and otherwise rarely."""
-        contact, saved = inbox.fetcher.contact, inbox.saved
-        if contact.answered_at is None and not contact.error:
+        contact = inbox.fetcher.contact
+        if contact.answered_at is None and not contact.error:  # The first call to the broker has not ended yet.
             return
-        is_urgent = (contact.failing_since, contact.lost_at) != (saved.failing_since, saved.lost_at)
+        previous = inbox.saved_contact
+        is_urgent = contact.failing_since != previous.failing_since or contact.lost_at != previous.lost_at
         if is_urgent or (inbox.has_news and inbox.fetcher.draining):
             interval = 0.0
         elif inbox.has_news:
@@ -142,8 +155,10 @@ class InboxLoop(ConnectedLoop):
         else:
             interval = IDLE_STATUS_SECONDS + BUSY_STATUS_SECONDS  # The fetcher's next status normally comes first.
         if time.monotonic() >= inbox.saved_at + interval:
-            state.save(inbox.fetcher.inbox.alias, contact, inbox.unsaved, inbox.received_at)
-            inbox.saved, inbox.saved_at, inbox.unsaved = contact, time.monotonic(), Counter()
+            state.save(inbox.fetcher.inbox.alias, contact, inbox.unsaved_totals, inbox.received_at)
+            inbox.saved_contact = contact
+            inbox.saved_at = time.monotonic()
+            inbox.unsaved_totals = Counter()
 
 
 # --- The thread that fetches and acknowledges the messages of one inbox -------------------------------------
@@ -174,7 +189,7 @@ class Fetcher(Loop):
         self.empty_at = float("-inf")  # when the last fetch that found nothing began
         self.draining = False
         self.is_unavailable = False  # whether the broker has failed so often that `--burst` no longer waits for it
-        self._known = KnownInbox("", is_new=False)
+        self._known = KnownInbox(identity="", is_new=False)  # Nothing is fetched until `identify()` replaces this.
         self._unconfirmed: list[Incoming] = []  # the last batch whose acknowledgement failed
         self._is_done = False
         self._on_change = on_change
@@ -190,13 +205,41 @@ class Fetcher(Loop):
     def identify(self, known: KnownInbox) -> None:
         """Start fetching for the database with this identity."""
         if known.identity != self._known.identity:
-            self._known, self._status_at = known, float("-inf")
+            self._known = known
+            self._status_at = float("-inf")
             self.wake()
 
     def step(self) -> float:
-        """Acknowledge the stored batches and fetch the next."""
+        """Acknowledge the stored batches, fetch the next, and return the seconds until the next step."""
         is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
         transport = get_transport(self.inbox.broker)
+        self._acknowledge_stored(transport)
+        self._is_done = is_last
+        if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
+            return MAX_WAIT_SECONDS
+
+        status_is_due = time.monotonic() >= self._status_at + self._status_interval()
+        if status_is_due:
+            self._check_subscription(transport)
+        began_at = time.monotonic()
+        messages = self._fetch(transport)
+        self.is_unavailable = False  # Only an answer ends an outage. A step that skips the fetch does not.
+        failing_since = self.contact.failing_since
+        self.contact = self.contact._replace(answered_at=time.monotonic(), error="", failing_since=None)
+        if messages:
+            self._received_at = time.monotonic()
+            self.contact = self.contact._replace(last_fetched=messages[-1].broker_id)
+            self.fetched.append(messages)
+        else:
+            self.empty_at = began_at
+        if failing_since is not None:
+            seconds = time.monotonic() - failing_since
+            signals.broker_back.send_robust(type(self), inbox=self.inbox.alias, seconds=seconds)
+        if messages or status_is_due:
+            self._on_change()
+        return 0.0
+
+    def _acknowledge_stored(self, transport: Transport) -> None:
         while self.stored:
             # If this and one retry fail, the broker delivers the messages again and they are recognised as duplicates.
             batch = self.stored.popleft()
@@ -205,38 +248,18 @@ class Fetcher(Loop):
             except BrokerUnavailable:
                 self._unconfirmed = batch
                 raise
-        self._is_done = is_last
-        if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
-            return MAX_WAIT_SECONDS
-        status_is_new = self._read_status(transport)
-        began = time.monotonic()
-        messages = self._fetch(transport)
-        self.is_unavailable = False  # Only an answer ends an outage. A step that skips the fetch does not.
-        before = self.contact
-        self.contact = before._replace(answered_at=time.monotonic(), error="", failing_since=None)
-        if messages:
-            self._received_at = time.monotonic()
-            self.contact = self.contact._replace(last_fetched=messages[-1].broker_id)
-            self.fetched.append(messages)
-        else:
-            self.empty_at = began
-        if before.failing_since is not None:
-            seconds = time.monotonic() - before.failing_since
-            signals.broker_back.send_robust(type(self), inbox=self.inbox.alias, seconds=seconds)
-        if messages or status_is_new:
-            self._on_change()
-        return 0.0
 
     def on_error(self, error: BaseException) -> float:
-        """Report the start of an outage, and back off."""
-        is_expected = isinstance(error, (BrokerUnavailable, ImproperlyConfigured))
-        # The message of any other error might contain credentials.
-        reason = (is_expected and str(error)) or f"The transport raised {type(error).__name__}."
-        since = self.contact.failing_since
-        self.contact = self.contact._replace(error=reason, failing_since=since or time.monotonic())
-        self._status_at = float("-inf")
+        """Return the seconds to wait before the next step. Only the first failure of an outage is reported."""
+        if isinstance(error, (BrokerUnavailable, ImproperlyConfigured)) and str(error):
+            reason = str(error)
+        else:  # The message of any other error might contain credentials.
+            reason = f"The transport raised {type(error).__name__}."
+        failing_since = self.contact.failing_since
+        self.contact = self.contact._replace(error=reason, failing_since=failing_since or time.monotonic())
+        self._status_at = float("-inf")  # The broker may come back without its data, so check before the next fetch.
         self.is_unavailable |= self._failures >= FAILURES_UNTIL_BURST_ENDS
-        if since is None:
+        if failing_since is None:
             signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
             self._on_change()
         return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
@@ -252,40 +275,50 @@ class Fetcher(Loop):
             return transport.fetch(subscription, BATCH_SIZE, PENDING_FETCH_SECONDS)
         return messages
 
-    def _read_status(self, transport: Transport) -> bool:
-        """Check the subscription's owner and read the broker's status if that is due, and return whether it was."""
-        if time.monotonic() < self._status_at + self._status_interval():
-            return False
-        subscription, known = self.inbox.subscription, self._known
+    def _check_subscription(self, transport: Transport) -> None:
+        """Make sure that the subscription is this database's and skips nothing, and then read the broker's status."""
+        subscription = self.inbox.subscription
+        known = self._known
         if not transport.claim(subscription, known.identity):
             raise ImproperlyConfigured(
                 f"The subscription {subscription.name!r} belongs to another database with the same ORIGIN, so this "
                 "inbox reads nothing. Give each database its own ORIGIN. If this database replaces the other, call "
                 f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
             )
-        seen = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
-        if transport.recover(subscription, [broker_id for broker_id in seen if broker_id]):
+        broker_ids = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
+        if transport.recover(subscription, [broker_id for broker_id in broker_ids if broker_id]):
+            # The broker has lost data. Forget its old ids and sequences, or the next check would report that again.
             self._known = known = KnownInbox(known.identity, known.is_new)
             self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
             signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
             self._unconfirmed = []  # Their receipts may now name other messages.
-        batch, self._unconfirmed = self._unconfirmed, []
+        batch = self._unconfirmed
+        self._unconfirmed = []
         if batch:
             transport.acknowledge(batch)
-        before, status = self.contact.status, transport.status(subscription).since(known.read_sequence)
+        self._read_status(transport, known)
+
+    def _read_status(self, transport: Transport, known: KnownInbox) -> None:
+        previous_status = self.contact.status
+        status = transport.status(self.inbox.subscription).since(known.read_sequence)
         if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
             # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
+            # This inbox has missed them all the same.
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
         if self._known is known:  # Otherwise the database has just been replaced.
-            self._known = KnownInbox(known.identity, False, status.last_broker_id, status.read_sequence or 0)
+            self._known = KnownInbox(
+                known.identity,
+                is_new=False,
+                last_broker_id=status.last_broker_id,
+                read_sequence=status.read_sequence or 0,
+            )
         self._status_at = time.monotonic()
         # The state may be saved before the first fetch ends. Without a contact, the inbox would still count as new.
         answered_at = self.contact.answered_at or self._status_at
         self.contact = self.contact._replace(status=status, answered_at=answered_at)
         # Fetching resets this number, so report it now.
-        if status.dropped_unread and not (before and before.dropped_unread):
+        if status.dropped_unread and not (previous_status and previous_status.dropped_unread):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
-        return True
 
     def _status_interval(self) -> float:
         """Return how old the status may be. A message that comes and goes between two readings counts as dropped."""

@@ -3,6 +3,9 @@ Store batches of messages. A message's id and its effect are always written in t
 
 A batch normally takes one transaction. Each further task whose enqueue locks keys gets its own, because keys are in lock
 order only within one statement. A transaction that fails is split in halves, until the message at fault is alone.
+
+A message's *verdict* is its effect: a job, an event, a stream entry, or a refusal, which is stored as a dead letter. A
+*group* is the jobs that one statement can insert.
 """
 
 from __future__ import annotations
@@ -94,7 +97,8 @@ def store_again(inbox: InboxConfig, message: Incoming) -> str:
     if isinstance(verdict, RefusedMessage):
         raise MessageRefused(verdict.reason)
     try:
-        (outcome,) = _commit(inbox.alias, [_InboxItem(f"{OWN_ID_PREFIX}redriven {message.id}", message, verdict)], None)
+        item = _InboxItem(f"{OWN_ID_PREFIX}redriven {message.id}", message, verdict)
+        (outcome,) = _commit(inbox.alias, [item], lock_timeout=None)
     except Exception as error:
         if _is_outage(error) or is_conflict(error):
             raise
@@ -121,6 +125,7 @@ def _transactions(items: Sequence[_InboxItem]) -> list[list[_InboxItem]]:
         if isinstance(item.verdict, JobToEnqueue) and item.verdict.takes_locks:
             group = item.verdict.group
             first_group = first_group or group
+        # The part None has everything that locks no key, and the first group that does.
         parts[None if group == first_group else group].append(item)
     return list(parts.values())
 
@@ -132,14 +137,16 @@ def _store_or_split(inbox: str, items: Sequence[_InboxItem], batch: ReceivedBatc
         if _is_outage(error):
             raise
         if len(items) > 1:
-            retries = [items[: len(items) // 2], items[len(items) // 2 :]]
+            middle = len(items) // 2
+            retries = [items[:middle], items[middle:]]
         elif is_conflict(error):
-            retries = []
+            retries = []  # The message stays unacknowledged, so the broker delivers it again.
         elif isinstance(verdict := items[0].verdict, RefusedMessage):
             raise  # Not even a dead letter can be stored, so the fault is not the message's.
         else:
             has_secrets = not isinstance(verdict, JobToEnqueue) or verdict.has_secrets
-            retries = [[items[0]._replace(verdict=RefusedMessage(reason_for(error), has_secrets))]]
+            refusal = items[0]._replace(verdict=RefusedMessage(reason_for(error), has_secrets))
+            retries = [[refusal]]
     else:
         batch.stored += [item.message for item in items]
         batch.totals += totals
@@ -156,27 +163,29 @@ def _is_outage(error: BaseException) -> bool:
 def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -> Counter[str]:
     """Record the ids and store the effects of the new ones, in one transaction. Return the number of each outcome."""
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
-    is_own = not connections[database()].in_atomic_block
-    first = {item.id: item for item in reversed(items)}
+    is_own_transaction = not connections[database()].in_atomic_block
+    first_by_id = {item.id: item for item in reversed(items)}  # A batch can contain duplicates too.
     with transaction.atomic(using=database()), bounded():
-        if is_own and lock_timeout:
+        if is_own_transaction and lock_timeout:
             set_lock_timeout(lock_timeout)
-        new_ids = {id for (id,) in sql.RECORD.tuples(inbox=inbox, ids=texts(first))}
-        new = [item for item in items if item.id in new_ids and first[item.id] is item]
-        rejected = _enqueue(new)
-        _publish_and_append(new)
-        refused = [(id, message, verdict) for id, message, verdict in new if isinstance(verdict, RefusedMessage)]
-        letters = dead_letters.insert(inbox, refused) if refused else []
-    for id, task, error in rejected:
+        new_ids = {id for (id,) in sql.RECORD.tuples(inbox=inbox, ids=texts(first_by_id))}
+        new_items = [item for item in items if item.id in new_ids and first_by_id[item.id] is item]
+        rejections = _enqueue(new_items)
+        _publish_and_append(new_items)
+        refusals = [(id, message, verdict) for id, message, verdict in new_items if isinstance(verdict, RefusedMessage)]
+        dead_letter_ids = dead_letters.insert(inbox, refusals) if refusals else []
+
+    for id, task, error in rejections:
         signals.message_rejected.send_robust(sender=None, inbox=inbox, message_id=id, task=task, exception=error)
-    for (id, _, verdict), job in zip(refused, letters, strict=True):
+    for (id, _, verdict), job in zip(refusals, dead_letter_ids, strict=True):
         signals.message_refused.send_robust(sender=None, inbox=inbox, message_id=id, job=job, reason=verdict.reason)
-    return +Counter(
-        accepted=len(new) - len(rejected) - len(refused),
-        duplicates=len(items) - len(new),
-        rejected=len(rejected),
-        dead_lettered=len(refused),
+    totals = Counter(
+        accepted=len(new_items) - len(rejections) - len(refusals),
+        duplicates=len(items) - len(new_items),
+        rejected=len(rejections),
+        dead_lettered=len(refusals),
     )
+    return +totals  # The plus sign drops the outcomes that did not occur.
 
 
 def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
@@ -185,28 +194,28 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
     for id, _, verdict in items:
         if isinstance(verdict, JobToEnqueue):
             groups[verdict.group].append((id, verdict))
-    rejected: list[tuple[str, str, Exception]] = []
+    rejections: list[tuple[str, str, Exception]] = []
     for group in groups.values():
-        jobs = _new_jobs(job_to_enqueue for _, job_to_enqueue in group)
-        for (id, _), job, outcome in zip(group, jobs, create.create(jobs, create.INBOX), strict=True):
+        jobs = _new_jobs(verdict for _, verdict in group)
+        outcomes = create.create(jobs, create.INBOX)
+        for (id, _), job, outcome in zip(group, jobs, outcomes, strict=True):
             if isinstance(outcome, Enqueued):  # Nobody needs its TaskResult.
                 continue
             if isinstance(error := create.result_of(job, outcome, create.INBOX), Exception):
-                rejected.append((id, job.task, error))
-    return rejected
+                rejections.append((id, job.task, error))
+    return rejections
 
 
 def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
     """Describe the jobs. Consecutive ones that differ only in their arguments share the lookups of their task."""
     jobs: list[NewJob] = []
-    for _, alike in groupby(verdicts, key=lambda job_to_enqueue: (id(job_to_enqueue.task), job_to_enqueue.document)):
-        run = list(alike)
-        task, document = run[0].task, run[0].document
-        default_keys.prepare(task)
-        with tenant_keys.of_job(document.around(run[0].payload.text)):
-            jobs += create.new_jobs(
-                task.get_backend(), task, [job_to_enqueue.payload for job_to_enqueue in run], document, is_received=True
-            )
+    for _, similar_verdicts in groupby(verdicts, key=lambda verdict: (id(verdict.task), verdict.document)):
+        first, *others = similar_verdicts
+        payloads = [verdict.payload for verdict in (first, *others)]
+        default_keys.prepare(first.task)
+        # Keys depend on the tenant, which here comes from the message's context.
+        with tenant_keys.of_job(first.document.around(first.payload.text)):
+            jobs += create.new_jobs(first.task.get_backend(), first.task, payloads, first.document, is_received=True)
     return jobs
 
 

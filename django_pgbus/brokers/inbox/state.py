@@ -1,4 +1,9 @@
-"""Keep the identity of an inbox, and record its state for operators."""
+"""
+Keep the identity of an inbox, and record its state for operators.
+
+The *identity* is a random id that is stored both in this database and on the broker's subscription. If the two differ,
+another database with the same `ORIGIN` reads the subscription.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,7 @@ class KnownInbox(NamedTuple):
 def identify(inbox: str) -> KnownInbox:
     """Return what the database knows about the inbox, and give it an identity if it has none. Locks: inboxes."""
     (row,) = sql.IDENTIFY.rows(name=inbox)
-    return KnownInbox(*row)
+    return KnownInbox(**row._asdict())
 
 
 def take_over(inbox: str = "default") -> None:
@@ -60,7 +65,12 @@ def take_over(inbox: str = "default") -> None:
 
 def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: float | None) -> None:
     """Store the broker's state, and add `totals` to those of the inbox. Locks: inboxes."""
-    status = contact.status and asdict(contact.status) | {"last_fetched": contact.last_fetched}
+    status_json = None
+    dropped = 0
+    if contact.status is not None:
+        status = asdict(contact.status) | {"last_fetched": contact.last_fetched}
+        status_json = json.dumps(status, cls=DjangoJSONEncoder)
+        dropped = contact.status.dropped_unread or 0
     sql.SAVE_STATE.count(
         name=inbox,
         contacted_ago=_ago(contact.answered_at),
@@ -68,8 +78,8 @@ def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: 
         error=storable(contact.error),
         failing_for=_ago(contact.failing_since),
         lost_ago=_ago(contact.lost_at),
-        dropped=(contact.status and contact.status.dropped_unread) or 0,
-        status=None if status is None else json.dumps(status, cls=DjangoJSONEncoder),
+        dropped=dropped,
+        status=status_json,
         **{name: totals[name] for name in TOTALS},
     )
 

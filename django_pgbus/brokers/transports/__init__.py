@@ -43,14 +43,14 @@ def get_transport(alias: str = "default") -> Transport:
         return transport
     where = f"PGBUS['BROKERS'][{alias!r}]['TRANSPORT']"
     try:
-        found = import_string(config.transport)
+        transport_class = import_string(config.transport)
     except ImportError as error:
         raise ImproperlyConfigured(f"{where} cannot be imported: {error}") from error
-    if not (isinstance(found, type) and issubclass(found, Transport)):
+    if not (isinstance(transport_class, type) and issubclass(transport_class, Transport)):
         raise ImproperlyConfigured(f"{where} must name a subclass of Transport, got {config.transport!r}.")
-    if not config.use_in_tests and not issubclass(found, MemoryTransport) and _is_under_test():
-        found = MemoryTransport
-    return _transports.setdefault(config, found(config))
+    if not config.use_in_tests and not issubclass(transport_class, MemoryTransport) and _is_under_test():
+        transport_class = MemoryTransport
+    return _transports.setdefault(config, transport_class(config))
 
 
 def _is_under_test() -> bool:
@@ -72,7 +72,7 @@ def reset_transports() -> None:
 
 
 def clear_memory_transports() -> None:
-    """Empty the in-memory brokers."""
+    """Call this when a test's database is flushed, so that the next test receives none of its messages."""
     for transport in list(_transports.values()):
         if isinstance(transport, MemoryTransport):
             transport.clear()

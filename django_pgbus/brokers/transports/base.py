@@ -1,4 +1,9 @@
-"""The interface between pgbus and a message broker."""
+"""
+The interface between pgbus and a message broker.
+
+The broker stores all messages in one *stream*, which is not a pgbus stream, and numbers them with a *sequence*. A
+*subscription* is the position up to which one inbox has read that stream.
+"""
 
 from __future__ import annotations
 
@@ -96,7 +101,8 @@ class BrokerStatus:
         """Return this status without the dropped messages up to an earlier `read_sequence`, which nobody missed."""
         if not self.dropped_unread or read_sequence > self.last_sequence:
             return self
-        return replace(self, dropped_unread=max(0, min(self.dropped_unread, self.first_sequence - 1 - read_sequence)))
+        deleted_since = self.first_sequence - 1 - read_sequence
+        return replace(self, dropped_unread=max(0, min(self.dropped_unread, deleted_since)))
 
 
 class Transport(ABC):

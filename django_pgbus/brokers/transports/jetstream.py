@@ -1,4 +1,11 @@
-"""The JetStream requests behind each method of the NATS transport. They run in the transport's event loop."""
+"""
+The JetStream requests behind each method of the NATS transport. They run in the transport's event loop.
+
+This module uses JetStream's terms. The *stream* stores the messages, and numbers them with a *sequence*. With the retention
+"limits", it keeps them even once they are acknowledged. A *consumer* is the read position of one subscription: it has
+sent the messages up to `delivered`, and those up to its *floor* (`ack_floor`) are all acknowledged. The stream's and the
+consumer's *info* is the JSON in which the server describes their "config" and their state.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +17,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from django_pgbus.brokers.config import BrokerSubscription
 from django_pgbus.brokers.transports.base import (
@@ -48,6 +55,12 @@ RECORD_BYTES: Final = 35  # A stream needs this much room for a message, besides
 CREATED_TOLERANCE: Final = 10**8  # nanoseconds; the time on disk is slightly later than the one that is first reported
 OWNER_PREFIX: Final = "pgbus database "  # A consumer's description is this, followed by its database's identity.
 
+# The statuses with which the server ends a request
+NO_MESSAGES: Final = "404"
+REQUEST_EXPIRED: Final = "408"
+CONSUMER_CONFLICT: Final = "409"  # For example, the consumer was deleted, or the request exceeds one of its limits.
+NO_RESPONDERS: Final = "503"
+
 # JetStream's error codes
 CONSUMER_NOT_FOUND: Final = 10014
 MESSAGE_NOT_FOUND: Final = 10037
@@ -59,36 +72,42 @@ LIMITED_OPTIONS: Final[dict[int | None, str]] = {10121: "max_ack_pending", 10125
 
 
 async def send(connection: NatsConnection, messages: Sequence[Outgoing]) -> list[SendResult]:
-    """Publish all messages, and then wait for the stream's answer to each."""
-    if connection.config.stream not in connection.prepared:
-        await stream_info(connection)
+    """Publish all messages before waiting for the stream's answers, so that they share one round trip."""
+    if not connection.prepared.has_stream:
+        await stream_info(connection)  # This creates a missing stream.
     client = connection.client
     rejections = [rejection(message, client.max_payload) for message in messages]
     if not connection.is_new and any(
-        rejected and not rejection(message, sys.maxsize) for message, rejected in zip(messages, rejections, strict=True)
+        result and _is_valid_at_any_size(message) for message, result in zip(messages, rejections, strict=True)
     ):
         raise StaleLimit("A message is larger than the server's last known limit.")
-    valid = [number for number, rejected in enumerate(rejections) if rejected is None]
+
+    valid_indexes = [index for index, result in enumerate(rejections) if result is None]
     inbox = client.new_inbox()
-    replies: dict[str, Msg] = {}
+    replies: dict[str, Msg] = {}  # by their subject, which ends with the index of the message
 
     def receive(reply: Msg) -> bool:
         replies[reply.subject] = reply
-        return len(replies) == len(valid)
+        return len(replies) == len(valid_indexes)
 
-    if valid:
-        async with connection.replies(f"{inbox}.*", receive):
-            for number in valid:
-                message = messages[number]
+    if valid_indexes:
+        async with connection.replies(f"{inbox}.*", is_last=receive):
+            for index in valid_indexes:
+                message = messages[index]
                 headers = {ID_HEADER: message.id, **message.headers}
-                await client.publish(message.subject, message.body, reply=f"{inbox}.{number}", headers=headers)
+                await client.publish(message.subject, message.body, reply=f"{inbox}.{index}", headers=headers)
     results = [
-        rejected or await _send_result(connection, replies[f"{inbox}.{number}"], messages[number])
-        for number, rejected in enumerate(rejections)
+        result or await _send_result(connection, replies[f"{inbox}.{index}"], messages[index])
+        for index, result in enumerate(rejections)
     ]
-    if duplicates := [json.loads(replies[f"{inbox}.{index}"].data) for index in valid if results[index] is DUPLICATE]:
-        await _require_originals(connection, duplicates)
+    duplicates = [replies[f"{inbox}.{index}"] for index in valid_indexes if results[index] is DUPLICATE]
+    if duplicates:
+        await _require_originals(connection, [json.loads(reply.data) for reply in duplicates])
     return results
+
+
+def _is_valid_at_any_size(message: Outgoing) -> bool:
+    return rejection(message, max_payload=sys.maxsize) is None
 
 
 async def _require_originals(connection: NatsConnection, duplicates: Sequence[dict[str, Any]]) -> None:
@@ -105,8 +124,9 @@ async def _require_originals(connection: NatsConnection, duplicates: Sequence[di
 
 
 async def _send_result(connection: NatsConnection, reply: Msg, message: Outgoing) -> SendResult:
+    """Read the stream's answer, which is either {"stream": ..., "seq": ..., "duplicate": ...} or {"error": {...}}."""
     subject = message.subject
-    if status_of(reply) == "503":
+    if status_of(reply) == NO_RESPONDERS:
         raise NoResponders(f"No stream takes the subject {subject!r}, or its stream has no leader.")
     try:
         answer = json.loads(reply.data.decode())
@@ -130,8 +150,8 @@ async def _send_result(connection: NatsConnection, reply: Msg, message: Outgoing
     if error.get("err_code") == STORE_FAILED:
         limit = _limit((await stream_info(connection))["config"]["max_bytes"])
         # Waiting for room would block the relay forever if the message does not fit into the empty stream.
-        if limit and (rejected := rejection(message, limit - len(subject.encode()) - RECORD_BYTES)):
-            return rejected
+        if limit and (result := rejection(message, limit - len(subject.encode()) - RECORD_BYTES)):
+            return result
     raise BrokerUnavailable(f"The stream did not store a message: {error.get('description')}.")
 
 
@@ -139,7 +159,9 @@ async def fetch(
     connection: NatsConnection, subscription: BrokerSubscription, limit: int, wait: float
 ) -> list[Incoming]:
     """Fetch a batch that fits the consumer's limits and the speed of the link."""
-    options = connection.prepared.get(subscription) or await _prepare_consumer(connection, subscription)
+    options = connection.prepared.consumer_options.get(subscription)
+    if not options:
+        options = await _prepare_consumer(connection, subscription)
     expires = int(max(wait, MIN_FETCH_SECONDS) * NANOSECONDS)
     # With both `no_wait` and `expires`, the server waits for the first message, but not for a full batch.
     request = {
@@ -148,49 +170,58 @@ async def fetch(
         "expires": min(expires, options.get("max_expires") or expires),
         "max_bytes": min(connection.fetch_bytes, options.get("max_bytes") or MAX_FETCH_BYTES),
     }
-    began = time.monotonic()
-    fetched = await _pull(connection, subscription, request)
-    if fetched is None:
-        fetched = await _pull(connection, subscription, request | {"batch": 1, "max_bytes": 0})
-    seconds, size = time.monotonic() - began, sum(len(message.data) for message in fetched or ())
-    if size:
-        fitting = int(size * TRANSFER_SECONDS / max(seconds, 0.001))
-        # A quick fetch may have been small, or have spent its time waiting. Only a slow one shows that the link is slow.
-        if fitting > connection.fetch_bytes or seconds > wait + TRANSFER_SECONDS:
-            connection.fetch_bytes = max(MIN_FETCH_BYTES, min(fitting, 2 * connection.fetch_bytes, MAX_FETCH_BYTES))
-    return [_incoming(message) for message in fetched or ()]
+    began_at = time.monotonic()
+    messages = await _pull(connection, subscription, request)
+    if messages is None:  # The next message alone exceeds `max_bytes`, so fetch it without that limit.
+        messages = await _pull(connection, subscription, request | {"batch": 1, "max_bytes": 0}) or []
+    seconds = time.monotonic() - began_at
+    if size := sum(len(message.data) for message in messages):
+        _adapt_fetch_bytes(connection, size, seconds, wait)
+    return [_incoming(message) for message in messages]
+
+
+def _adapt_fetch_bytes(connection: NatsConnection, size: int, seconds: float, wait: float) -> None:
+    """Learn from a fetch that got `size` bytes in `seconds`, of which it may have waited `wait` for the first message."""
+    transferable_bytes = int(size * TRANSFER_SECONDS / max(seconds, 0.001))
+    # A quick fetch may have been small, or have spent its time waiting. Only a slow one shows that the link is slow.
+    if transferable_bytes > connection.fetch_bytes or seconds > wait + TRANSFER_SECONDS:
+        upper_limit = min(2 * connection.fetch_bytes, MAX_FETCH_BYTES)
+        connection.fetch_bytes = max(MIN_FETCH_BYTES, min(transferable_bytes, upper_limit))
 
 
 async def _pull(
     connection: NatsConnection, subscription: BrokerSubscription, request: dict[str, int]
 ) -> list[Msg] | None:
     """Make one pull request. Return None if the next message alone exceeds the request's `max_bytes`."""
-    config, client = connection.config, connection.client
+    client = connection.client
     inbox = client.new_inbox()
-    fetched: list[Msg] = []
-    ending: dict[str, str] = {}
+    messages: list[Msg] = []
+    final_headers: dict[str, str] = {}  # of the status message with which the server ends an incomplete batch
 
     def receive(message: Msg) -> bool:
-        if not message.reply:  # A stored message has a reply subject. Its producer may have given it any header.
-            ending.update(message.headers or {})
+        # Only a stored message has a reply subject. Headers prove nothing, since its producer may have given it any.
+        if not message.reply:
+            final_headers.update(message.headers or {})
             return True
-        fetched.append(message)
-        return len(fetched) >= request["batch"]
+        messages.append(message)
+        return len(messages) >= request["batch"]
 
-    subject = f"$JS.API.CONSUMER.MSG.NEXT.{config.stream}.{subscription.name}"
+    subject = f"$JS.API.CONSUMER.MSG.NEXT.{connection.config.stream}.{subscription.name}"
     try:
         async with connection.replies(inbox, receive, request=subject, expires=request["expires"] / NANOSECONDS):
             await client.publish(subject, json.dumps(request).encode(), reply=inbox)
     except (TimeoutError, BrokerUnavailable):
-        if not fetched:  # Otherwise return them, or they would not be delivered again until ACK_WAIT has passed.
+        if not messages:  # Otherwise return them, or they would not be delivered again until ACK_WAIT has passed.
             raise
-    if fetched or (status := ending.get("Status")) in {"404", "408"}:
-        return fetched
-    description = ending.get("Description", "it has no leader")
+    status = final_headers.get("Status")
+    if messages or status in {NO_MESSAGES, REQUEST_EXPIRED}:
+        return messages
+    description = final_headers.get("Description", "it has no leader")
     if description == "Message Size Exceeds MaxBytes":
         return None
     problem = f"The consumer {subscription.name!r} cannot be read: {description}."
-    raise NoResponders(problem) if status in {"409", "503"} else BrokerUnavailable(problem)
+    # After NoResponders, the transport prepares the consumer again and repeats the fetch once.
+    raise NoResponders(problem) if status in {CONSUMER_CONFLICT, NO_RESPONDERS} else BrokerUnavailable(problem)
 
 
 def _incoming(message: Msg) -> Incoming:
@@ -199,29 +230,53 @@ def _incoming(message: Msg) -> Incoming:
     names = message.reply.split(".")
     stream, _, _, sequence, _, stored_at = names[2:8] if len(names) == 9 else names[4:10]
     message_id = headers.pop(ID_HEADER, None) or None
-    return Incoming(
-        message_id, message.subject, message.data, headers, f"{stream}:{sequence}:{stored_at}", message.reply
-    )
+    broker_id = f"{stream}:{sequence}:{stored_at}"
+    return Incoming(message_id, message.subject, message.data, headers, broker_id, receipt=message.reply)
 
 
 async def acknowledge(connection: NatsConnection, messages: Sequence[Incoming]) -> None:
-    """Acknowledge each message. The server handles them in order, so only the last needs a confirmation."""
+    """Wait for a confirmation only of the last acknowledgement, since the server handles them in order."""
     for message in messages[:-1]:
         await connection.client.publish(message.receipt)
     await connection.request(messages[-1].receipt)
 
 
 async def status(connection: NatsConnection, subscription: BrokerSubscription | None) -> BrokerStatus:
-    """Read the state of the stream and the consumer."""
-    stream = await stream_info(connection)
-    config, state = stream["config"], stream["state"]
+    """Create the stream and the consumer if they are missing, and return their state."""
+    stream_status = _stream_status(await stream_info(connection), connection.client.max_payload)
+    if subscription is None:
+        return stream_status
+    consumer = await consumer_info(connection, subscription)
+    # The server's own floor does not pass messages with other subjects until a later message is acknowledged.
+    floor = consumer["ack_floor" if consumer["num_ack_pending"] else "delivered"]["stream_seq"]
+    # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
+    delivered = consumer["delivered"]["stream_seq"]
+    is_ahead = delivered > stream_status.last_sequence
+    if is_ahead:  # The stream may have grown since it was read.
+        is_ahead = delivered > (await stream_info(connection))["state"]["last_seq"]
+    return replace(
+        stream_status,
+        pending=consumer["num_pending"],
+        unacknowledged=consumer["num_ack_pending"],
+        acknowledged_floor=floor,
+        dropped_unread=max(0, stream_status.first_sequence - 1 - delivered),
+        read_sequence=delivered if consumer["num_pending"] else stream_status.last_sequence,
+        is_ahead=is_ahead,
+        is_waiting=bool(consumer["num_waiting"]) and not consumer["num_pending"],
+    )
+
+
+def _stream_status(stream: dict[str, Any], server_max_payload: int) -> BrokerStatus:
+    config = stream["config"]
+    state = stream["state"]
+    # With this option, a subject at its limit refuses new messages, so none is deleted.
     per_subject = None if config.get("discard_new_per_subject") else _limit(config["max_msgs_per_subject"])
     last_stored_at = nanoseconds(state["last_ts"] if state["last_seq"] else stream["created"])
-    found = BrokerStatus(
+    return BrokerStatus(
         max_age=config["max_age"] / NANOSECONDS or None,
         max_messages=_limit(config["max_msgs"]),
         max_bytes=_limit(config["max_bytes"]),
-        max_payload=min(filter(None, (connection.client.max_payload, _limit(config.get("max_msg_size", 0))))),
+        max_payload=min(filter(None, (server_max_payload, _limit(config.get("max_msg_size", 0))))),
         duplicate_window=config.get("duplicate_window", 0) / NANOSECONDS,
         discards_old=config["discard"] == "old",
         needs_subscription=config["retention"] == "interest",
@@ -235,24 +290,6 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         first_stored_at=datetime.fromisoformat(state["first_ts"]) if state["messages"] else None,
         last_broker_id=f"{config['name']}:{state['last_seq']}:{last_stored_at}",
     )
-    if subscription is None:
-        return found
-    consumer = await consumer_info(connection, subscription)
-    # The server's own floor does not pass messages with other subjects until a later message is acknowledged.
-    floor = consumer["ack_floor" if consumer["num_ack_pending"] else "delivered"]["stream_seq"]
-    # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
-    delivered = consumer["delivered"]["stream_seq"]
-    return replace(
-        found,
-        pending=consumer["num_pending"],
-        unacknowledged=consumer["num_ack_pending"],
-        acknowledged_floor=floor,
-        dropped_unread=max(0, found.first_sequence - 1 - delivered),
-        read_sequence=delivered if consumer["num_pending"] else found.last_sequence,
-        # The stream may have grown since it was read.
-        is_ahead=delivered > found.last_sequence and delivered > (await stream_info(connection))["state"]["last_seq"],
-        is_waiting=bool(consumer["num_waiting"]) and not consumer["num_pending"],
-    )
 
 
 async def claim(connection: NatsConnection, subscription: BrokerSubscription, identity: str, *, force: bool) -> bool:
@@ -264,14 +301,23 @@ async def claim(connection: NatsConnection, subscription: BrokerSubscription, id
     """
     await stream_info(connection)
     options = (await consumer_info(connection, subscription))["config"]
-    found, owner = options.get("description", ""), OWNER_PREFIX + identity
-    if found != owner and found.startswith(OWNER_PREFIX) and not force:
+    description = options.get("description", "")
+    own_description = OWNER_PREFIX + identity
+    if description != own_description and description.startswith(OWNER_PREFIX) and not force:
         return False
-    if (wanted := _lossless(options) | {"description": owner}) != options:
-        await save_consumer(connection, wanted)
-    if subscription in connection.prepared:
-        connection.prepared[subscription] = wanted  # Its limits may have been raised.
+    new_options = _lossless(options) | {"description": own_description}
+    if new_options != options:
+        await save_consumer(connection, new_options)
+    if subscription in connection.prepared.consumer_options:
+        connection.prepared.consumer_options[subscription] = new_options  # Its limits may have been raised.
     return True
+
+
+class _SeenMessage(NamedTuple):
+    """A message that the stream once had. Sequence 0 stands for the empty stream, with the time of its creation."""
+
+    sequence: int
+    stored_at: int  # nanoseconds since 1970
 
 
 async def recover(connection: NatsConnection, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
@@ -282,36 +328,49 @@ async def recover(connection: NatsConnection, subscription: BrokerSubscription, 
     together with the time at which it was stored identifies a message, so comparing the time shows a loss even if the
     stream has since grown past its former end.
     """
-    names = [broker_id.rsplit(":", 2) for broker_id in seen]
-    marks = {(int(name[1]), int(name[2])) for name in names if name[0] == connection.config.stream}
+    seen_messages = _parse_broker_ids(seen, connection.config.stream)
     stream = await stream_info(connection)
     consumer = await consumer_info(connection, subscription)
-    if consumer["delivered"]["stream_seq"] > stream["state"]["last_seq"]:
+    delivered = consumer["delivered"]["stream_seq"]
+    if delivered > stream["state"]["last_seq"]:
         stream = await stream_info(connection)  # It may only have grown since it was read.
-    is_lost: bool = max([consumer["delivered"]["stream_seq"], *(seq for seq, _ in marks)]) > stream["state"]["last_seq"]
+
+    highest_seen = max([delivered, *(message.sequence for message in seen_messages)])
+    is_lost: bool = highest_seen > stream["state"]["last_seq"]
     # Comparing times downloads messages. Once per connection is enough, because a loss interrupts the connection's calls.
-    if not is_lost and ("compared", subscription) not in connection.prepared:
-        is_lost = any([await _is_replaced(connection, stream, *mark) for mark in marks])
-    if is_lost and consumer["delivered"]["stream_seq"]:
-        await _move_back(connection, stream, consumer, min((stored_at for _, stored_at in marks), default=0))
-    connection.prepared["compared", subscription] = True
+    if not is_lost and subscription not in connection.prepared.checked_for_loss:
+        is_lost = any([await _is_replaced(connection, stream, message) for message in seen_messages])
+    if is_lost and delivered:  # A consumer that has delivered nothing cannot skip anything.
+        since = min((message.stored_at for message in seen_messages), default=0)
+        await _move_back(connection, stream, consumer, since)
+    connection.prepared.checked_for_loss.add(subscription)
     return is_lost
 
 
-async def _is_replaced(connection: NatsConnection, stream: dict[str, Any], sequence: int, stored_at: int) -> bool:
-    if not sequence:  # The stream was still empty, and `stored_at` is when it was created.
-        return nanoseconds(stream["created"]) > stored_at + CREATED_TOLERANCE
-    return await _stored_at(connection, sequence) not in {None, stored_at}
+def _parse_broker_ids(broker_ids: Sequence[str], stream_name: str) -> set[_SeenMessage]:
+    """Parse ids of the form "stream:sequence:time". Ignore those of other streams, which STREAM may have named before."""
+    messages = set()
+    for broker_id in broker_ids:
+        name, *numbers = broker_id.rsplit(":", 2)
+        if name == stream_name:
+            messages.add(_SeenMessage(sequence=int(numbers[0]), stored_at=int(numbers[1])))
+    return messages
+
+
+async def _is_replaced(connection: NatsConnection, stream: dict[str, Any], message: _SeenMessage) -> bool:
+    if not message.sequence:
+        return nanoseconds(stream["created"]) > message.stored_at + CREATED_TOLERANCE
+    return await _stored_at(connection, message.sequence) not in {None, message.stored_at}
 
 
 async def _stored_at(connection: NatsConnection, sequence: int) -> int | None:
     """Return when a message was stored, or None if it has been deleted or the user may not read it."""
     try:
         call = f"STREAM.MSG.GET.{connection.config.stream}"
-        found = await connection.api(call, {"seq": sequence}, missing=MESSAGE_NOT_FOUND)
+        answer = await connection.api(call, {"seq": sequence}, missing=MESSAGE_NOT_FOUND)
     except Forbidden:
         return None
-    return nanoseconds(found["message"]["time"]) if found else None
+    return nanoseconds(answer["message"]["time"]) if answer else None
 
 
 async def _move_back(connection: NatsConnection, stream: dict[str, Any], consumer: dict[str, Any], since: int) -> None:
@@ -326,8 +385,10 @@ async def _move_back(connection: NatsConnection, stream: dict[str, Any], consume
     if stream["config"]["retention"] != "limits" or not floor:  # Such a stream keeps no acknowledged messages.
         start = {"deliver_policy": "all"}
     elif (stored_at := await _stored_at(connection, floor)) is not None and stored_at <= since:
+        # The message at the floor is from before the loss, so the floor still holds.
         start = {"deliver_policy": "by_start_sequence", "opt_start_seq": floor + 1}
     elif stored_at is None and floor <= stream["state"]["last_seq"]:
+        # That message is deleted or may not be read, so nothing shows whether the floor still holds.
         start = {"deliver_policy": "all"}
     else:  # The floor is in the lost part, so all older messages that remain have been acknowledged.
         seconds, fraction = divmod(since + 1, NANOSECONDS)
@@ -363,24 +424,24 @@ def nanoseconds(timestamp: str) -> int:
 
 
 def _limit(value: int) -> int | None:
-    return value if value > 0 else None
+    return value if value > 0 else None  # To JetStream, 0 and -1 mean unlimited.
 
 
 async def stream_info(connection: NatsConnection) -> dict[str, Any]:
     """Return the stream's configuration and state. Create a missing stream, but never change an existing one."""
     config = connection.config
-    info = await connection.api(f"STREAM.INFO.{config.stream}", missing=STREAM_NOT_FOUND) or await connection.api(
-        f"STREAM.CREATE.{config.stream}",
-        {
+    info = await connection.api(f"STREAM.INFO.{config.stream}", missing=STREAM_NOT_FOUND)
+    if not info:
+        options = {
             "name": config.stream,
             "subjects": [f"{config.prefix}.>"],
             "storage": "file",
             "num_replicas": config.replicas,
             "max_age": int(config.max_age * NANOSECONDS),
-        },
-    )
+        }
+        info = await connection.api(f"STREAM.CREATE.{config.stream}", options)
     _require_leader(info, f"The stream {config.stream!r}")
-    connection.prepared[config.stream] = True
+    connection.prepared.has_stream = True
     return info
 
 
@@ -392,8 +453,8 @@ def _require_leader(info: dict[str, Any], name: str) -> None:
 
 def _lossless(options: dict[str, Any]) -> dict[str, Any]:
     """Return a consumer's options without those that give up on messages, omit their bodies or delete the consumer."""
-    harmful = ("backoff", "headers_only", "inactive_threshold")
-    return {name: value for name, value in options.items() if name not in harmful} | {"max_deliver": -1}
+    harmful_options = ("backoff", "headers_only", "inactive_threshold")
+    return {name: value for name, value in options.items() if name not in harmful_options} | {"max_deliver": -1}
 
 
 def _consumer_options(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
@@ -409,10 +470,10 @@ def _consumer_options(connection: NatsConnection, subscription: BrokerSubscripti
 async def consumer_info(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
     """Return the consumer's configuration and state. Create a missing consumer."""
     call = f"CONSUMER.INFO.{connection.config.stream}.{subscription.name}"
-    defaults = {"deliver_policy": "all", "max_ack_pending": MAX_UNACKNOWLEDGED, "max_waiting": MAX_WAITING_FETCHES}
-    info = await connection.api(call, missing=CONSUMER_NOT_FOUND) or await save_consumer(
-        connection, defaults | _consumer_options(connection, subscription)
-    )
+    info = await connection.api(call, missing=CONSUMER_NOT_FOUND)
+    if not info:
+        defaults = {"deliver_policy": "all", "max_ack_pending": MAX_UNACKNOWLEDGED, "max_waiting": MAX_WAITING_FETCHES}
+        info = await save_consumer(connection, defaults | _consumer_options(connection, subscription))
     _require_leader(info, f"The consumer {subscription.name!r}")
     return info
 
@@ -421,16 +482,18 @@ async def _prepare_consumer(connection: NatsConnection, subscription: BrokerSubs
     """Make sure that the consumer exists, matches the settings and never gives up on a message. Return its options."""
     await stream_info(connection)
     options: dict[str, Any] = (await consumer_info(connection, subscription))["config"]
-    if (wanted := _lossless(options) | _consumer_options(connection, subscription)) != options:
-        options = (await save_consumer(connection, wanted))["config"]
-    connection.prepared[subscription] = options
+    new_options = _lossless(options) | _consumer_options(connection, subscription)
+    if new_options != options:
+        options = (await save_consumer(connection, new_options))["config"]
+    connection.prepared.consumer_options[subscription] = options
     return options
 
 
 async def save_consumer(connection: NatsConnection, options: dict[str, Any]) -> dict[str, Any]:
     """Create or update a consumer. Lower each option that exceeds a limit of the server or account."""
     stream = connection.config.stream
-    name, body = f"{stream}.{options['durable_name']}", {"stream_name": stream, "config": options}
+    name = f"{stream}.{options['durable_name']}"
+    body = {"stream_name": stream, "config": options}
     try:
         # This call has the filter in its subject, so permissions can limit which messages the consumer reads. A user
         # may be permitted only the other call, which accepts any filter.
@@ -439,7 +502,8 @@ async def save_consumer(connection: NatsConnection, options: dict[str, Any]) -> 
                 return await connection.api(f"CONSUMER.CREATE.{name}.{subject}", body)
         return await connection.api(f"CONSUMER.DURABLE.CREATE.{name}", body)
     except Refused as error:
-        option, limit = LIMITED_OPTIONS.get(error.code), re.search(r"limit of (\d+)", error.reason)
+        option = LIMITED_OPTIONS.get(error.code)
+        limit = re.search(r"limit of (\d+)", error.reason)
         if option is None or limit is None or options.get(option) == int(limit[1]):
             raise
         return await save_consumer(connection, options | {option: int(limit[1])})

@@ -1,4 +1,9 @@
-"""A broker in this process's memory, for tests."""
+"""
+A broker in this process's memory, for tests.
+
+As in JetStream, the stored messages are numbered from 1 by their *sequence*, and the oldest expire after `MAX_AGE`. Each
+subscription has its own read position.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +45,7 @@ class _StoredMessage(NamedTuple):
 class _ReadPosition:
     subscription: BrokerSubscription
     delivered: int  # the highest sequence that has been delivered or skipped
-    due: dict[int, float] = field(default_factory=dict)  # when each unacknowledged sequence is delivered again
+    redeliver_at: dict[int, float] = field(default_factory=dict)  # by the sequence of each unacknowledged message
 
 
 class MemoryTransport(Transport):
@@ -65,7 +70,7 @@ class MemoryTransport(Transport):
         with self._changed:
             self._stored: deque[_StoredMessage] = deque()
             self._last_sequence = 0
-            self._seen: dict[str, float] = {}
+            self._stored_at_by_id: dict[str, float] = {}
             self._positions: dict[str, _ReadPosition] = {}
             self._instance = uuid.uuid4().hex
             self._test: tuple[Any, Any] | None = None  # the connection and atomic block of the TestCase that uses it
@@ -99,17 +104,18 @@ class MemoryTransport(Transport):
         """Make every unacknowledged message available again now."""
         with self._changed:
             for position in self._positions.values():
-                position.due = dict.fromkeys(position.due, self._now())
+                position.redeliver_at = dict.fromkeys(position.redeliver_at, self._now())
             self._changed.notify_all()
 
     @contextmanager
     def outage(self, reason: str = "The broker is down (simulated outage).") -> Iterator[None]:
         """Make every call raise `BrokerUnavailable` inside the block."""
-        before, self.unavailable = self.unavailable, reason
+        previous_reason = self.unavailable
+        self.unavailable = reason
         try:
             yield
         finally:
-            self.unavailable = before
+            self.unavailable = previous_reason
 
     def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
         """Store the messages that are valid and new."""
@@ -123,10 +129,10 @@ class MemoryTransport(Transport):
         with self._changed:
             while True:
                 self._check_available()
-                found = self._deliver(subscription, limit)
+                messages = self._deliver(subscription, limit)
                 remaining = deadline - time.monotonic()
-                if found or remaining <= 0:
-                    return found
+                if messages or remaining <= 0:
+                    return messages
                 self._changed.wait(min(remaining, 0.05))  # Nothing notifies when ACK_WAIT passes.
 
     def acknowledge(self, messages: Sequence[Incoming]) -> None:
@@ -135,10 +141,10 @@ class MemoryTransport(Transport):
             self._check_available()
             for message in messages:
                 name, sequence = message.receipt
-                self._positions[name].due.pop(sequence, None)
+                self._positions[name].redeliver_at.pop(sequence, None)
 
     def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
-        """Return the state of the stream and the subscription."""
+        """Leave `last_broker_id`, `read_sequence` and the fields after it at their defaults. Create a new subscription."""
         with self._changed:
             self._check_available()
             self._expire()
@@ -150,23 +156,23 @@ class MemoryTransport(Transport):
                 replicas=self.config.replicas,
                 messages=len(self._stored),
                 bytes=sum(len(stored.message.body) for stored in self._stored),
-                first_sequence=self._dropped() + 1 if self._last_sequence else 0,
+                first_sequence=self._last_expired() + 1 if self._last_sequence else 0,
                 last_sequence=self._last_sequence,
                 first_stored_at=None if age is None else datetime.now(UTC) - age,
             )
             if subscription is None:
                 return status
             position = self._position(subscription)
-            floor = min(position.due) - 1 if position.due else position.delivered
+            floor = min(position.redeliver_at) - 1 if position.redeliver_at else position.delivered
             return replace(
                 status,
                 pending=sum(
                     stored.sequence > position.delivered and subscription.takes(stored.message.subject)
                     for stored in self._stored
                 ),
-                unacknowledged=len(position.due),
+                unacknowledged=len(position.redeliver_at),
                 acknowledged_floor=floor,
-                dropped_unread=max(0, self._dropped() - position.delivered),
+                dropped_unread=max(0, self._last_expired() - position.delivered),
             )
 
     def subscriptions(self) -> list[BrokerSubscription]:
@@ -178,9 +184,11 @@ class MemoryTransport(Transport):
     def _now(self) -> float:
         return time.monotonic() + self._clock_offset
 
-    def _dropped(self) -> int:
-        """Return the highest sequence that has expired."""
+    def _last_expired(self) -> int:
         return self._last_sequence - len(self._stored)
+
+    def _message_at(self, sequence: int) -> Incoming:
+        return self._stored[sequence - self._last_expired() - 1].message
 
     def _follow_test(self) -> None:
         """Clear the broker if the TestCase that used it has rolled back, for which Django sends no signal."""
@@ -204,29 +212,32 @@ class MemoryTransport(Transport):
             self._stored.popleft()
 
     def _position(self, subscription: BrokerSubscription) -> _ReadPosition:
-        return self._positions.setdefault(subscription.name, _ReadPosition(subscription, self._dropped()))
+        return self._positions.setdefault(subscription.name, _ReadPosition(subscription, self._last_expired()))
 
     def _store(self, message: Outgoing) -> SendResult:
         if not message.subject.startswith(f"{self.config.prefix}."):
             raise BrokerUnavailable(f"No stream takes the subject {message.subject!r}.")
-        if message.id in self._seen and self._now() - self._seen[message.id] < self.duplicate_window:
+        stored_at = self._stored_at_by_id.get(message.id)
+        if stored_at is not None and self._now() - stored_at < self.duplicate_window:
             return DUPLICATE
-        self._seen[message.id] = self._now()
+        self._stored_at_by_id[message.id] = self._now()
         self.inject(message.subject, message.body, id=message.id, headers=message.headers)
         return STORED
 
     def _deliver(self, subscription: BrokerSubscription, limit: int) -> list[Incoming]:
         self._expire()
-        position, now, dropped = self._position(subscription), self._now(), self._dropped()
-        position.due = {sequence: due for sequence, due in position.due.items() if sequence > dropped}
-        position.delivered = max(position.delivered, dropped)
-        sequences = [sequence for sequence, due in position.due.items() if due <= now][:limit]
+        position = self._position(subscription)
+        now = self._now()
+        last_expired = self._last_expired()
+        position.redeliver_at = {
+            sequence: due_at for sequence, due_at in position.redeliver_at.items() if sequence > last_expired
+        }
+        position.delivered = max(position.delivered, last_expired)
+
+        sequences = [sequence for sequence, due_at in position.redeliver_at.items() if due_at <= now][:limit]
         while len(sequences) < limit and position.delivered < self._last_sequence:
             position.delivered += 1
-            if subscription.takes(self._stored[position.delivered - dropped - 1].message.subject):
+            if subscription.takes(self._message_at(position.delivered).subject):
                 sequences.append(position.delivered)
-        position.due.update(dict.fromkeys(sequences, now + self.config.ack_wait))
-        return [
-            replace(self._stored[sequence - dropped - 1].message, receipt=(subscription.name, sequence))
-            for sequence in sequences
-        ]
+        position.redeliver_at.update(dict.fromkeys(sequences, now + self.config.ack_wait))
+        return [replace(self._message_at(sequence), receipt=(subscription.name, sequence)) for sequence in sequences]

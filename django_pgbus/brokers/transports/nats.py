@@ -2,6 +2,8 @@
 The transport for NATS JetStream.
 
 nats-py is asynchronous, so each transport runs an event loop in a thread of its own. Callers wait for that loop.
+
+In JetStream's terms, the *stream* stores the messages, and a *consumer* is the read position of one subscription.
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ from django_pgbus.brokers.transports.nats_connection import (
     CLOSE_SECONDS,
     NatsConnection,
     NoResponders,
+    Prepared,
     StaleLimit,
     describe,
 )
@@ -51,17 +54,17 @@ class NatsTransport(Transport):
         self._thread: _LoopThread | None = None
 
     def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
-        """Publish the messages, and wait until the stream has stored them."""
+        """Return once the stream has stored or rejected each message. A chunk is sent after the previous one's answers."""
         return [result for chunk in _chunks(messages) for result in self._call(jetstream.send, chunk)]
 
     def fetch(self, subscription: BrokerSubscription, limit: int, timeout: float) -> list[Incoming]:
-        """Pull messages from the subscription's durable consumer."""
+        """Return fewer than `limit` messages if the consumer's limits or the speed of the link demand it."""
         if limit < 1:
             return []
         return self._call(jetstream.fetch, subscription, limit, timeout, extra_seconds=timeout)
 
     def acknowledge(self, messages: Sequence[Incoming]) -> None:
-        """Acknowledge the messages, and wait for the server's confirmation."""
+        """Return once the server has confirmed the acknowledgements."""
         if messages:
             self._call(jetstream.acknowledge, messages)
 
@@ -89,9 +92,11 @@ class NatsTransport(Transport):
             thread.stop()
 
     def _call(self, operation: Callable[..., Awaitable[T]], *args: object, extra_seconds: float = 0) -> T:
+        # This limit is a last resort. Connecting and waiting for an answer each have their own limit of TIMEOUT.
         seconds = 2 * self.config.timeout + extra_seconds + MAX_TRANSFER_SECONDS
         with self._lock:
             if self._thread is None:
+                # The thread serves all jobs, so it must not be stopped with the one that first needs it.
                 self._thread = outside_job(lambda: _LoopThread(self.config))
             call = self._thread.call(lambda connection: operation(connection, *args))
             # An empty context keeps the caller's job and trace out of the connection's long-lived tasks.
@@ -111,7 +116,7 @@ class NatsTransport(Transport):
 
 
 class _LoopThread:
-    """An event loop in a thread, and its current connection."""
+    """Holds the current connection. Other threads may only call `stop()`, or submit `call()` to `loop`."""
 
     def __init__(self, config: BrokerConfig) -> None:
         self.config = config
@@ -151,7 +156,7 @@ class _LoopThread:
             try:
                 return await operation(connection)
             except NoResponders:  # The stream or consumer may have been deleted or changed.
-                connection.prepared.clear()
+                connection.prepared = Prepared()
                 return await operation(connection)
         except Exception as error:
             # This server may be cut off from the rest of its cluster, so the next call tries another.
@@ -166,6 +171,7 @@ class _LoopThread:
         finally:
             connection.calls -= 1
             connection.is_new = False
+            # The last call that uses an abandoned connection closes it.
             if connection is not self._connection and not connection.calls:
                 await connection.close()
 
@@ -177,11 +183,13 @@ class _LoopThread:
         return await asyncio.shield(self._connecting)
 
     async def _connect(self) -> NatsConnection:
-        lost, self._connection = self._connection, None
-        if lost is not None:
-            await lost.close()
+        old_connection = self._connection
+        self._connection = None
+        if old_connection is not None:
+            await old_connection.close()
         failures = []
         for _ in range(len(self._servers)):
+            # Rotate the list, so that the next connection starts with the server after this one.
             server = self._servers.pop(0)
             self._servers.append(server)
             connection = NatsConnection(self.config)
@@ -201,7 +209,8 @@ def _chunks(messages: Sequence[Outgoing]) -> Iterator[Sequence[Outgoing]]:
         size += len(message.body)
         if end - start >= MAX_CHUNK_MESSAGES or size >= MAX_CHUNK_BYTES or end == len(messages):
             yield messages[start:end]
-            start, size = end, 0
+            start = end
+            size = 0
 
 
 def _without_secrets(text: str, config: BrokerConfig) -> str:

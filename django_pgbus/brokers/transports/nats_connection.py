@@ -3,6 +3,9 @@ One connection to a NATS server. Everything here runs in the transport's event l
 
 nats-py's own reconnection is turned off, because it buffers messages during an outage and sends them after the caller
 has been told that they failed. The transport opens a new connection instead.
+
+A *call* is one operation of the transport, such as a fetch. It publishes requests, and names a subject of its own (in NATS,
+an *inbox*) on which the replies arrive. `TIMEOUT` is the broker's setting for how long the server may be silent.
 """
 
 from __future__ import annotations
@@ -13,10 +16,11 @@ import json
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from django_pgbus.brokers.config import BrokerConfig
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
 from django_pgbus.exceptions import BrokerUnavailable
 
 try:
@@ -52,10 +56,10 @@ class Refused(BrokerUnavailable):
 class _CountingParser(Parser):
     """Counts the bytes that arrive, which show progress while a large message is incomplete."""
 
-    received = 0
+    received_bytes = 0
 
     async def parse(self, data: bytes = b"") -> None:
-        self.received += len(data)
+        self.received_bytes += len(data)
         await super().parse(data)
 
 
@@ -84,6 +88,15 @@ class _TolerantClient(Client):
         return super()._build_message(sid, subject, *args)
 
 
+@dataclass(slots=True)
+class Prepared:
+    """What a connection has already checked on the server, so that later calls can skip those requests."""
+
+    has_stream: bool = False
+    consumer_options: dict[BrokerSubscription, dict[str, Any]] = field(default_factory=dict)
+    checked_for_loss: set[BrokerSubscription] = field(default_factory=set)
+
+
 class NatsConnection:
     """A nats-py client, and the calls that are waiting for its replies."""
 
@@ -93,13 +106,14 @@ class NatsConnection:
         self._parser = self.client._ps = _CountingParser(self.client)
         self.calls = 0  # the transport's calls that are using this connection
         self.is_new = True  # No call has finished yet, so the server's size limit is current.
-        self.prepared: dict[object, Any] = {}  # what is known about the stream and its consumers
+        self.prepared = Prepared()
         self.fetch_bytes = FIRST_FETCH_BYTES  # adapted to the speed of the link
         self.last_error: BaseException | None = None
-        self._waiting: dict[asyncio.Future[str], str] = {}  # each call's outcome, and the subject of its request
+        # The subject of each open request, by the future that ends its wait with "complete", "forbidden" or "closed".
+        self._waiting: dict[asyncio.Future[str], str] = {}
 
     async def open(self, server: str, seconds: float) -> None:
-        """Connect and authenticate."""
+        """Connect and authenticate within `seconds`, or raise BrokerUnavailable."""
         config = self.config
         try:
             async with asyncio.timeout(seconds):
@@ -153,11 +167,11 @@ class NatsConnection:
         servers send no final status if a request expires while they are delivering.
         """
         done: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        count = 0
+        reply_count = 0
 
         async def receive(message: Msg) -> None:
-            nonlocal count
-            count += 1
+            nonlocal reply_count
+            reply_count += 1
             if not done.done() and is_last(message):
                 done.set_result("complete")
 
@@ -166,15 +180,7 @@ class NatsConnection:
         try:
             yield
             if not self.client.is_closed and not await _ends(done, (expires or 0) + POLL_SECONDS):
-                await self._round_trip(done)
-                seen, heard_at = count, time.monotonic()
-                while not await _ends(done, POLL_SECONDS):
-                    if count != seen:
-                        seen, heard_at = count, time.monotonic()
-                    elif (count and expires) or time.monotonic() - heard_at >= self.config.timeout:
-                        await self._round_trip(done)
-                        if count == seen and not await _ends(done, 0):
-                            raise TimeoutError
+                await self._wait_while_replies_arrive(done, lambda: reply_count, has_expired=bool(expires))
         finally:
             del self._waiting[done]
             with contextlib.suppress(Exception):
@@ -186,6 +192,22 @@ class NatsConnection:
             cause = self.client.last_error
             raise BrokerUnavailable(f"The connection was lost{f' ({describe(cause)})' if cause else ''}.")
 
+    async def _wait_while_replies_arrive(
+        self, done: asyncio.Future[str], count_replies: Callable[[], int], *, has_expired: bool
+    ) -> None:
+        """Wait for `done`. Raise TimeoutError after TIMEOUT without a reply, or if an expired pull request pauses."""
+        await self._round_trip(done)  # The server's time starts once it has the request.
+        last_count = count_replies()
+        heard_at = time.monotonic()
+        while not await _ends(done, POLL_SECONDS):
+            if count_replies() != last_count:
+                last_count = count_replies()
+                heard_at = time.monotonic()
+            elif (last_count and has_expired) or time.monotonic() - heard_at >= self.config.timeout:
+                await self._round_trip(done)  # A large reply may still be in transit.
+                if count_replies() == last_count and not await _ends(done, 0):
+                    raise TimeoutError
+
     async def _round_trip(self, done: asyncio.Future[str]) -> None:
         """
         Wait for `done`, or until the data that is in transit in both directions has arrived.
@@ -194,35 +216,42 @@ class NatsConnection:
         """
         pong: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         await self.client._send_ping(pong)
-        received, unsent, moved_at = self._parser.received, self._unsent(), time.monotonic()
-        while not (await asyncio.wait((pong, done), timeout=POLL_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
-            if self._parser.received > received or self._unsent() < unsent:
+        received_bytes = self._parser.received_bytes
+        unsent_bytes = self._unsent_bytes()
+        moved_at = time.monotonic()
+        while True:
+            finished, _ = await asyncio.wait((pong, done), timeout=POLL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            if finished:
+                return
+            if self._parser.received_bytes > received_bytes or self._unsent_bytes() < unsent_bytes:
                 moved_at = time.monotonic()
             elif time.monotonic() - moved_at >= self.config.timeout:
                 raise TimeoutError
-            received, unsent = self._parser.received, self._unsent()
+            received_bytes = self._parser.received_bytes
+            unsent_bytes = self._unsent_bytes()
 
     def _socket(self) -> asyncio.WriteTransport | None:
         writer = getattr(self.client._transport, "_io_writer", None)
         return None if writer is None else writer.transport
 
-    def _unsent(self) -> int:
+    def _unsent_bytes(self) -> int:
         socket = self._socket()
         return 0 if socket is None or socket.is_closing() else socket.get_write_buffer_size()
 
     async def request(self, subject: str, body: bytes = b"") -> Msg:
-        """Publish a message and return its reply."""
-        inbox, received = self.client.new_inbox(), []
+        """Return the first reply to a message. Raise NoResponders if nothing listens on the subject."""
+        inbox = self.client.new_inbox()
+        replies = []
 
         def receive(message: Msg) -> bool:
-            received.append(message)
+            replies.append(message)
             return True
 
         async with self.replies(inbox, receive, request=subject):
             await self.client.publish(subject, body, reply=inbox)
-        if status_of(received[0]) == "503":
+        if status_of(replies[0]) == "503":
             raise NoResponders("JetStream did not respond. It is disabled, or has no leader.")
-        return received[0]
+        return replies[0]
 
     async def api(self, call: str, body: dict[str, Any] | None = None, *, missing: int | None = None) -> dict[str, Any]:
         """Call the JetStream API. Return an empty dict if it answers with the error code `missing`."""
@@ -232,12 +261,13 @@ class NatsConnection:
             return answer
         if missing is not None and error.get("err_code") == missing:
             return {}
-        refused = Refused(f"JetStream refused {call}: {error.get('description')}.")
-        refused.code = error.get("err_code")
-        raise refused
+        refusal = Refused(f"JetStream refused {call}: {error.get('description')}.")
+        refusal.code = error.get("err_code")
+        raise refusal
 
     async def _on_error(self, error: Exception) -> None:
         self.last_error = error
+        # The server does not reply to a forbidden request. It sends an error whose text names the request's subject.
         for done, request in self._waiting.items():
             if f'violation for publish to "{request.lower()}"' in str(error).lower() and not done.done():
                 done.set_result("forbidden")
@@ -249,7 +279,10 @@ class NatsConnection:
 
 
 async def _ends(future: asyncio.Future[str], seconds: float) -> bool:
-    return future.done() or bool((await asyncio.wait((future,), timeout=seconds))[0])
+    if future.done():
+        return True
+    finished, _ = await asyncio.wait((future,), timeout=seconds)
+    return bool(finished)
 
 
 def status_of(message: Msg) -> str | None:
@@ -258,12 +291,12 @@ def status_of(message: Msg) -> str | None:
 
 
 def describe(error: BaseException) -> str:
-    """Return a short description of an error."""
+    """Return a text for a BrokerUnavailable. It is not empty even if the error has no message, as after a timeout."""
     if isinstance(error, BrokerUnavailable):
         return error.reason
-    return str(error).removeprefix("nats: ") or (
-        "timed out" if isinstance(error, TimeoutError) else type(error).__name__
-    )
+    if message := str(error).removeprefix("nats: "):
+        return message
+    return "timed out" if isinstance(error, TimeoutError) else type(error).__name__
 
 
 def _credentials(config: BrokerConfig) -> RawCredentials | None:
