@@ -6,6 +6,8 @@ second thread listens for notifications. Everything else runs in the event loop 
 the first client, which is after any fork, and stop when there has been no client for `IDLE_SECONDS`.
 
 Celery's result backend may hang, so its tasks have their own feed, and their own reader with a third connection.
+
+A *client* is one open response. After each poll it takes its updates from the feed.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ class Feed:
     def __init__(self, hub: Hub) -> None:
         self.hub = hub
         self.clients: set[Any] = set()
-        self.due = asyncio.Event()  # Set this to poll early.
+        self.poll_requested = asyncio.Event()
         self.polled = asyncio.Event()
         # An empty context, because the task outlives the request that started it.
         self.task = asyncio.create_task(self._run(), context=contextvars.Context())
@@ -62,18 +64,20 @@ class Feed:
     async def _run(self) -> None:
         used_at = time.monotonic()
         while self.clients or time.monotonic() - used_at < IDLE_SECONDS:
-            began = time.monotonic()
-            used_at = began if self.clients else used_at
-            was_due = self.due.is_set()
-            self.due.clear()
+            began_at = time.monotonic()
+            if self.clients:
+                used_at = began_at
+            was_requested = self.poll_requested.is_set()
+            self.poll_requested.clear()
             has_more = await self.poll()
+            # Wake only the clients that are waiting now.
             self.polled.set()
             self.polled.clear()
-            await asyncio.sleep(0 if has_more else began + MIN_POLL_SECONDS - time.monotonic())
-            if not (has_more or was_due):  # After a notification, one more poll finds the commits that sent none.
+            await asyncio.sleep(0 if has_more else began_at + MIN_POLL_SECONDS - time.monotonic())
+            if not (has_more or was_requested):  # After a notification, one more poll finds the commits that sent none.
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(began + POLL_SECONDS - time.monotonic()):
-                        await self.due.wait()
+                    async with asyncio.timeout(began_at + POLL_SECONDS - time.monotonic()):
+                        await self.poll_requested.wait()
 
 
 class Hub:
@@ -87,7 +91,7 @@ class Hub:
         self._listener: ListenLoop | None = None
         self._sockets: dict[int | None, list[int]] = {}  # the web server's listening sockets, by port
         self.stopping: asyncio.Future[None] = self._loop.create_future()  # done once the web server begins to stop
-        self.next_reset_at = 0.0
+        self.next_reset_at = 0.0  # when the next browser may be told to reload its page
         _start(self._reader)
 
     def watch(self, port: int | None) -> bool:
@@ -101,7 +105,7 @@ class Hub:
         """Poll a stream's feed whenever its producers send a notification."""
         if self._listener is None:
             self._listener = ListenLoop(self._on_notifications, on_connected=lambda: None)
-            self._listener.outage = self._reader.outage
+            self._listener.outage = self._reader.outage  # The threads share it, so that an outage is reported once.
             _start(self._listener)
 
     async def call(self, function: Callable[..., T], *args: Hashable, is_external: bool = False) -> T | None:
@@ -144,15 +148,16 @@ class Hub:
             del _hubs[self._loop]  # If the process goes on serving, later clients get a new hub.
 
     def _on_notifications(self, notifications: list[Any]) -> None:
-        streams = [
+        # This runs in the listener's thread. An append's notification is ["stream", the stream's id].
+        stream_ids = [
             notification[1]
             for notification in notifications
             if isinstance(notification, list) and len(notification) == 2 and notification[0] == "stream"
         ]
         for feed in list(self.feeds.values()):
-            if feed.stream_id in streams and not feed.due.is_set():
+            if feed.stream_id in stream_ids and not feed.poll_requested.is_set():
                 with contextlib.suppress(RuntimeError):  # The event loop has just been closed.
-                    self._loop.call_soon_threadsafe(feed.due.set)
+                    self._loop.call_soon_threadsafe(feed.poll_requested.set)
 
 
 def feed_for(kind: Callable[..., Feed], *args: Hashable) -> Feed:
@@ -181,10 +186,10 @@ class Reader(ConnectedLoop):
         lock_waits.limit()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
-        """Queue a call, and return the future of its result."""
-        new: Future[Any] = Future()
-        new.set_running_or_notify_cancel()  # A client that disconnects must not cancel the call for the others.
-        future = self._calls.setdefault((function, args), new)
+        """Queue a call from the event loop. Its result is None if the database is unreachable or a table is locked."""
+        new_future: Future[Any] = Future()
+        new_future.set_running_or_notify_cancel()  # A client that disconnects must not cancel the call for the others.
+        future = self._calls.setdefault((function, args), new_future)
         self.wake()
         return future
 

@@ -1,4 +1,11 @@
-"""`job_response()`: send the status and progress of a job, a chain or a batch to a browser."""
+"""
+`job_response()`: send the status and progress of a job, a chain or a batch to a browser.
+
+A *client* is one response, and its *subject* is what it follows. Under ASGI, one *feed* polls for all clients of a process.
+
+A subject can also be a Celery task or a *canvas*, which is a chain or group of them. `Followed` has the Celery `ids` of its
+tasks, of which those in `last` produce the value. A *reading* is what Celery's result backend knows about one task.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +45,7 @@ class CeleryResult(Protocol):
     """An `AsyncResult` or a `GroupResult`."""
 
     def ready(self) -> bool:
-        """Return whether the tasks have ended."""
+        """Celery's method, by which a type checker recognizes its results."""
 
 
 def job_response(
@@ -56,7 +63,8 @@ def job_response(
     This function checks no permission, so your view must decide who may follow the job.
     """
     last_id = request.headers.get("Last-Event-ID", "")
-    client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)
+    subject = _subject(job_id)
+    client = JobClient(request, subject, template and loader.get_template(template), context or {}, last_id)
     # EventSource reconnects whenever a response ends, unless the status is 204.
     return responses.refusal(HTTPStatus.NO_CONTENT) if last_id == DONE else responses.respond(request, client)
 
@@ -71,7 +79,11 @@ class Subject(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The data of an update. `job_id` is that of the job or the chain's current link, and is not sent."""
+    """
+    The data of an update. `job_id` is that of the job or the chain's current link, and is not sent.
+
+    `info` is what a Celery task has passed to `update_state()`, and `value` is its return value.
+    """
 
     status: str = "UNKNOWN"
     percent: int | None = None
@@ -91,47 +103,66 @@ class State:
         return self.status not in {"READY", "RUNNING"}
 
 
-def _subject(given: Any) -> Subject:
-    if isinstance(given, Batch):
-        return Subject(batch=given.id)
-    if isinstance(given, TaskResult) and is_foreign(given):
+def _subject(reference: Any) -> Subject:
+    if isinstance(reference, Batch):
+        return Subject(batch=reference.id)
+    if isinstance(reference, TaskResult) and is_foreign(reference):  # The id is from another task backend.
         return Subject()
-    if isinstance(given, str) and results.parsed_id(given) is None:
-        return Subject(followed=external.follow(given))
-    if not isinstance(given, str) and (followed := external.follow(given)):
+    if isinstance(reference, str) and results.parsed_id(reference) is None:  # It may be the id of a Celery task.
+        return Subject(followed=external.follow(reference))
+    if not isinstance(reference, str) and (followed := external.follow(reference)):
         return Subject(followed=followed)
-    ids = map(results.job_id_of, given.job_ids if isinstance(given, ChainResult) else [given])
+    ids = map(results.job_id_of, reference.job_ids if isinstance(reference, ChainResult) else [reference])
     return Subject(jobs=tuple(id for id in ids if id is not None))
 
 
 def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
     """Return the current states, using one query for all jobs and chains, and one for all batches."""
-    readings = external.read([subject.followed for subject in subjects if subject.followed])
-    started = {
-        reading.job_id
-        for own in readings.values()
-        for reading in own.values()
-        if reading.job_id and reading.status == "RUNNING"
-    }
-    job_ids = sorted(started.union(*(subject.jobs for subject in subjects)))
-    jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=job_ids)} if job_ids else {}
+    readings_by_source = external.read([subject.followed for subject in subjects if subject.followed])
+    job_ids = {id for subject in subjects for id in subject.jobs}
+    for readings in readings_by_source.values():
+        # A running Celery task may have called report_progress(), which is stored with its job.
+        job_ids.update(
+            reading.job_id for reading in readings.values() if reading.job_id and reading.status == "RUNNING"
+        )
+    jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=sorted(job_ids))} if job_ids else {}
     batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
     batches = {totals.id: _batch_state(totals) for totals in counts.totals(batch_ids)} if batch_ids else {}
-    states = {subject: batches.get(subject.batch or 0) or _chain_state(subject.jobs, jobs) for subject in subjects}
+
+    states = {}
     for subject in subjects:
         if subject.followed:
-            states[subject] = _canvas_state(subject.followed, readings[subject.followed.source], jobs)
+            states[subject] = _canvas_state(subject.followed, readings_by_source[subject.followed.source], jobs)
+        elif subject.batch is not None:
+            states[subject] = batches.get(subject.batch, State())
+        else:
+            states[subject] = _chain_state(subject.jobs, jobs)
     return states
 
 
 def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:
     """Return the state of a Celery task. Its progress comes from `report_progress()`, or else from `update_state()`."""
     row = jobs.get(task.job_id or 0)
-    own = row if row and row.done is not None else task
-    percent = percent_done(own.done, own.total) if own.done is not None and own.total else task.percent
-    percent = 100 if task.status == "SUCCESSFUL" else percent and min(percent, 100)
-    state = State(task.status, percent, own.done, own.total, message=own.message or "", job_id=task.job_id)
-    return replace(state, state=task.state, info_text=repr(task.info), info=task.info, value=task.value)
+    progress = row if row and row.done is not None else task
+    percent = task.percent
+    if progress.done is not None and progress.total:
+        percent = percent_done(progress.done, progress.total)
+    if task.status == "SUCCESSFUL":
+        percent = 100
+    elif percent:
+        percent = min(percent, 100)
+    return State(
+        status=task.status,
+        percent=percent,
+        done=progress.done,
+        total=progress.total,
+        message=progress.message or "",
+        job_id=task.job_id,
+        state=task.state,
+        info_text=repr(task.info),
+        info=task.info,
+        value=task.value,
+    )
 
 
 def _canvas_state(
@@ -142,32 +173,42 @@ def _canvas_state(
         return State()
     if len(canvas.ids) == 1 and not canvas.is_group:
         return _task_state(readings[canvas.ids[0]], jobs)
+
+    # A task that has not been sent yet has no reading.
     tasks = {id: _task_state(readings[id], jobs) for id in canvas.ids if id in readings}
     total = len(canvas.ids)
     if all(id in tasks and tasks[id].status == "SUCCESSFUL" for id in canvas.last):
+        if not canvas.is_group:
+            return replace(tasks[canvas.last[0]], done=total, total=total)
         values = [tasks[id].value for id in canvas.last]
-        end = State("SUCCESSFUL", 100, state="SUCCESS", value=values) if canvas.is_group else tasks[canvas.last[0]]
-        return replace(end, done=total, total=total)
-    failed = [reading for reading in tasks.values() if reading.status == "FAILED"]
-    done = sum(reading.is_finished for reading in tasks.values())
-    if failed and done == len(tasks):  # Nothing is left that could send the other tasks.
-        current = next((reading for reading in failed if reading.job_id), failed[0])
+        return State("SUCCESSFUL", percent=100, done=total, total=total, state="SUCCESS", value=values)
+
+    failures = [task for task in tasks.values() if task.status == "FAILED"]
+    done = sum(task.is_finished for task in tasks.values())
+    if failures and done == len(tasks):  # Nothing is left that could send the other tasks.
+        # Prefer a task that has a job, whose errors a template can show.
+        current_task = next((task for task in failures if task.job_id), failures[0])
     else:
-        between = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
-        current = next((reading for reading in tasks.values() if reading.status == "RUNNING"), between)
-    percent = sum(100 if reading.is_finished else reading.percent or 0 for reading in tasks.values()) // total
-    return replace(current, percent=percent, done=done, total=total, failed=len(failed))
+        between_tasks = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
+        current_task = next((task for task in tasks.values() if task.status == "RUNNING"), between_tasks)
+    percent = sum(100 if task.is_finished else task.percent or 0 for task in tasks.values()) // total
+    return replace(current_task, percent=percent, done=done, total=total, failed=len(failures))
 
 
 def _job_state(row: Any) -> State:
     # Only an ended job can be in a state that a newer release has added.
     status = results.STATUS.get(row.state, TaskResultStatus.FAILED).value
-    percent = 100 if status == "SUCCESSFUL" else None if row.done is None else percent_done(row.done, row.total)
+    percent = None
+    if status == "SUCCESSFUL":
+        percent = 100
+    elif row.done is not None:
+        percent = percent_done(row.done, row.total)
     return State(status, percent, row.done, row.total, message=row.message or "", job_id=row.id)
 
 
 def _chain_state(ids: tuple[int, ...], jobs: Mapping[int, Any]) -> State:
     """Return the state of a job, or that of a chain, whose `done` and `total` count links."""
+    # A link is stored only once the previous one has succeeded, so the last stored link is the current one.
     index = next((index for index in reversed(range(len(ids))) if ids[index] in jobs), None)
     if index is None:
         return State()
@@ -176,11 +217,17 @@ def _chain_state(ids: tuple[int, ...], jobs: Mapping[int, Any]) -> State:
         return link
     status = chain_status(TaskResultStatus(link.status), index, len(ids)).value
     percent = (100 * index + (link.percent or 0)) // len(ids)
-    return replace(link, status=status, percent=percent, done=index + (link.status == "SUCCESSFUL"), total=len(ids))
+    done = index + 1 if link.status == "SUCCESSFUL" else index
+    return replace(link, status=status, percent=percent, done=done, total=len(ids))
 
 
 def _batch_state(totals: counts.BatchTotals) -> State:
-    status = "RUNNING" if totals.finished_at is None else "FAILED" if totals.failed else "SUCCESSFUL"
+    if totals.finished_at is None:
+        status = "RUNNING"
+    elif totals.failed:
+        status = "FAILED"
+    else:
+        status = "SUCCESSFUL"
     done = totals.succeeded + totals.failed
     return State(status, percent_done(done, totals.total), done, totals.total, totals.failed)
 
@@ -196,7 +243,7 @@ class JobFeed(hub.Feed):
         self.error: Exception | None = None
 
     async def poll(self) -> bool:
-        """Read the states of all subjects."""
+        """Read the states of all subjects. An error is kept, so that each client's response raises it."""
         try:
             subjects = frozenset(client.subject for client in self.clients)
             self.states = await self.hub.call(read_states, subjects, is_external=self.is_external) or {}
@@ -234,7 +281,7 @@ class JobClient(responses.Client):
         """Return the subject's feed, and make it poll soon if the browser has no state yet."""
         feed = hub.feed_for(ExternalFeed if self.subject.followed else JobFeed)
         if not self._last_id:
-            feed.due.set()
+            feed.poll_requested.set()
         return feed
 
     async def receive(self, feed: JobFeed) -> bytes:
@@ -247,6 +294,7 @@ class JobClient(responses.Client):
             return b""
         if not self._template:
             return self._events(state)
+        # A template may query the database, which Django does not allow in the event loop.
         return await sync_to_async(self._events_and_release, thread_sensitive=True)(state)
 
     def _events_and_release(self, state: State) -> bytes:
@@ -259,8 +307,12 @@ class JobClient(responses.Client):
         # The id is a checksum of the state, so any process can tell whether the browser has seen it.
         id = f"{zlib.crc32(ascii(state).encode()):08x}"
         update = b"" if id == self._last_id else self._update(state, id)
-        self._state, self._last_id, self.is_finished = state, id, state.is_finished
-        return update + responses.event(DONE, id=DONE, name=DONE) if state.is_finished else update
+        self._state = state
+        self._last_id = id
+        self.is_finished = state.is_finished
+        if state.is_finished:
+            return update + responses.event(DONE, id=DONE, name=DONE)
+        return update
 
     def _update(self, state: State, id: str) -> bytes:
         try:
@@ -272,7 +324,7 @@ class JobClient(responses.Client):
             return responses.event("position", id=id, name="position")  # The browser must not ask for it again.
 
     def _data(self, state: State) -> Any:
-        data, job_id = {name: getattr(state, name) for name in FIELDS}, state.job_id
+        data = {name: getattr(state, name) for name in FIELDS}
         if state.state:
             data["state"] = state.state
         if not self._template:
@@ -280,18 +332,28 @@ class JobClient(responses.Client):
 
         # A template calls these functions, so the job is loaded only if it asks for one of them.
         def result() -> AnyTaskResult | None:
-            found = operations.find(job_id) if job_id else None
-            return None if found is None else results.stored(found, DEFAULT_TASK_BACKEND_ALIAS)
+            job = operations.find(state.job_id) if state.job_id else None
+            return None if job is None else results.stored(job, DEFAULT_TASK_BACKEND_ALIAS)
 
         def return_value() -> Any:
             if state.value is not None:
                 return state.value
-            return found.return_value if state.status == "SUCCESSFUL" and (found := result()) else None
+            if state.status == "SUCCESSFUL" and (task_result := result()):
+                return task_result.return_value
+            return None
 
         def errors() -> list[Any]:
-            return found.errors if (found := result()) else []
+            task_result = result()
+            return task_result.errors if task_result else []
 
-        extra = {"is_finished": state.is_finished, "return_value": return_value, "errors": errors}
-        # The view's own `state` or `info` keeps its meaning.
-        celery = {"state": data.pop("state"), "info": state.info} if state.state else {}
-        return self._view.run(self._template.render, {**celery, **self._context, **data, **extra}, self._request)
+        # Celery's variables come first, so that the view's own `state` or `info` keeps its meaning.
+        celery_variables = {"state": data.pop("state"), "info": state.info} if state.state else {}
+        context = {
+            **celery_variables,
+            **self._context,
+            **data,
+            "is_finished": state.is_finished,
+            "return_value": return_value,
+            "errors": errors,
+        }
+        return self._view.run(self._template.render, context, self._request)

@@ -31,18 +31,21 @@ def is_listening(descriptor: int, port: int | None) -> bool:
             try:
                 return borrowed.type == socket.SOCK_STREAM and _is_bound(borrowed, port) and _accepts(borrowed)
             finally:
-                borrowed.detach()
+                borrowed.detach()  # Otherwise, collecting the object would close the server's socket.
     return False
 
 
 def _is_bound(candidate: socket.socket, port: int | None) -> bool:
     address = candidate.getsockname()
-    return bool(address[1] == port if isinstance(address, tuple) else address and port is None)
+    if isinstance(address, tuple):
+        return bool(address[1] == port)
+    return bool(address) and port is None  # The address of a Unix socket is its path.
 
 
 def _accepts(candidate: socket.socket) -> bool:
     with contextlib.suppress(OSError):  # macOS cannot read this option.
         return bool(candidate.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+    # An accepted connection has the same port, but it also has a peer.
     try:
         candidate.getpeername()
     except OSError as error:

@@ -3,6 +3,13 @@ Read a stream in order for a reader that stores nothing in the database, without
 
 A gap is passed only when the stream's `Fence` has proven it final. The reader takes no transaction id, so it also works
 in a request's transaction. docs/architecture/streams.md has the proof.
+
+The fence *observes* the appends in progress. All positions up to its `settled` are final, and gaps up to its `passable` may
+be skipped. A restart or failover gives the stream a new *identity*, because positions may then be issued again. A reader
+that may have missed entries is *reset*: it continues from a final position, and its browser reloads the page.
+
+`state` is the first row of the latest read. It has the stream's `identity` and `head`, and `earlier`: the position and time
+of the newest entry up to where the read began, or None. A read with `limit=0` only refreshes `state`.
 """
 
 from __future__ import annotations
@@ -29,7 +36,7 @@ PAGE_BYTES: Final = 2 << 20
 # How long `position()` waits for the appends that are in progress. Afterwards it returns an earlier position.
 APPEND_WAIT_SECONDS: Final = 0.25
 APPEND_POLL_SECONDS: Final = 0.02
-# `position()` does not start further back than this, counted from the head when the process began to observe the stream.
+# `position()` starts no more positions than this before the fence's `first_head`, or the browser would get them all.
 MAX_REPEATS: Final = 10_000
 OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, the process begins to observe again.
 # The identity of a cursor that no process can resume from. Its client is reset once its position is final.
@@ -43,7 +50,7 @@ class _Fence(Fence):
 
     identity: str = ""  # of the server and the sequence
     observed_at: float = float("-inf")
-    first_head: int = 0
+    first_head: int = 0  # the head when this process began to observe the stream
 
 
 _fences: dict[str, _Fence] = {}  # by stream name
@@ -66,8 +73,10 @@ class Cursor(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> Cursor | None:
         """Return the cursor that `str()` turned into this text, or None if the text is malformed."""
-        found = _CURSOR.fullmatch(text)
-        return cls(int(found[1]), found[2] or "", found[3] or "") if found else None
+        match = _CURSOR.fullmatch(text)
+        if match is None:
+            return None
+        return cls(position=int(match[1]), identity=match[2] or "", anchor=match[3] or "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +107,7 @@ async def aposition(stream: Stream | str) -> str:
 
 
 def name_of(stream: Stream | str) -> str:
-    """Return the name of a stream that is given as an object or a name. Raises InvalidStream."""
+    """Raise InvalidStream for a malformed name. This does not check that the stream exists."""
     return stream.name if isinstance(stream, Stream) else check_stream_name(stream)
 
 
@@ -110,31 +119,42 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
         page = reader.read(cursor.position)
         if not page.entries and reader.state.head > cursor.position and reader.pass_gap(cursor.position):
             page = reader.read(cursor.position)
-        if not reader.has_lost(cursor.position, page):
-            if cursor.identity in {"", page.end.identity}:
-                return page
-            if cursor.identity != UNPROVEN and (is_intact := reader.is_intact(cursor)) is not False:
-                return page if is_intact else Page(cursor)
-        start = reader.final_cursor()
-        # While a long append hides the start, a page that reloads would only be reset again.
-        waits_for = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
-        if start.identity == UNPROVEN or start.position < waits_for:
+        if reader.has_lost(cursor.position, page):
+            return _reset(reader, cursor)
+        if cursor.identity in {"", page.end.identity}:
+            return page
+        if cursor.identity == UNPROVEN:
+            return _reset(reader, cursor)
+
+        # Another server issued the cursor.
+        is_intact = reader.is_intact(cursor)
+        if is_intact is None:
             return Page(cursor)
-        return Page(start, has_more=True, is_reset=True)
+        return page if is_intact else _reset(reader, cursor)
+
+
+def _reset(reader: _Reader, cursor: Cursor) -> Page:
+    """Return the page that resets a reader, or an empty page if the reset must wait."""
+    start = reader.final_cursor()
+    # While a long append hides the start, a page that reloads would only be reset again.
+    lowest_start = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
+    if start.identity == UNPROVEN or start.position < lowest_start:
+        return Page(cursor)
+    return Page(start, has_more=True, is_reset=True)
 
 
 @contextmanager
 def _reading(name: str) -> Iterator[_Reader]:
     """Lend a reader a copy of the stream's fence, so that threads need no lock. A lost update only repeats a check."""
-    shared = _fences.get(name) or _Fence()
-    reader = _Reader(name, replace(shared, observations=list(shared.observations)))
+    shared_fence = _fences.get(name) or _Fence()
+    reader = _Reader(name, replace(shared_fence, observations=list(shared_fence.observations)))
     yield reader
     if not reader.state.has_written:  # A transaction treats its own appends as final, which is not true for others.
         _fences[name] = reader.fence
 
 
 class _Reader:
-    """Reads one stream on this thread's connection. `state` describes the stream as of the latest `read()`."""
+    """Reads one stream on this thread's connection."""
 
     def __init__(self, name: str, fence: _Fence) -> None:
         self.fence = fence
@@ -154,27 +174,34 @@ class _Reader:
             self.fence = _Fence(server=state.server, identity=state.identity)
             if fence.passable > after:  # The statement relied on what another server had proven.
                 return self.read(after, limit)
-        if state.position is None:
-            return Page(Cursor(after, state.identity, _anchor(*state.earlier) if state.earlier else ""))
+        if state.position is None:  # The only row describes the stream, and has no entry.
+            anchor = _anchor(*state.earlier) if state.earlier else ""
+            return Page(Cursor(after, state.identity, anchor))
+
         last = rows[-1].position
+        # The entries continue from a final position without an open gap, so they are final too.
         if after <= self.fence.settled < last:
             self.fence.settled = last
         entries = [Entry(self._name, row.position, decode_value(row.payload), row.appended_at) for row in rows]
         ids = [Cursor(row.position, state.identity, _anchor(row.position, row.appended_at)) for row in rows]
-        return Page(ids[-1], entries, ids, sum(len(row.payload) for row in rows), state.head > last)
+        size = sum(len(row.payload) for row in rows)
+        return Page(end=ids[-1], entries=entries, ids=ids, size=size, has_more=state.head > last)
 
     def pass_gap(self, after: int) -> bool:
         """Return whether another `read()` may get past the gap that stopped the last one."""
         before = max(after, self.fence.passable)
         self._observe()
         if self.fence.settled > before:
-            self.fence.may_pass_gaps(self._id)
+            self.fence.may_pass_gaps(self._id)  # This raises `passable`, unless a partition is being attached.
         return self.fence.passable > before
 
     def has_lost(self, after: int, page: Page) -> bool:
         """Return whether `after` was never issued, or retention may have removed the entries that followed it."""
-        is_final_gap = self.fence.passable > after and not (page.entries and page.entries[0].position == after + 1)
-        return bool(after > self.state.head or (is_final_gap and self._may_have_expired(after)))
+        if after > self.state.head:
+            return True
+        if page.entries and page.entries[0].position == after + 1:
+            return False
+        return self.fence.passable > after and self._may_have_expired(after)
 
     def is_intact(self, cursor: Cursor) -> bool | None:
         """
@@ -183,7 +210,8 @@ class _Reader:
         Call this after reading from the cursor.
         """
         identity = self.state.identity
-        if cursor.position > (self.state.earlier or [0])[0]:  # An open append may hold a position in between.
+        earlier_position = self.state.earlier[0] if self.state.earlier else 0
+        if cursor.position > earlier_position:  # An open append may hold a position in between.
             self._observe()
             self.read(cursor.position, limit=0)
             if self.fence.settled < cursor.position or self.state.identity != identity:
@@ -193,29 +221,36 @@ class _Reader:
     def final_cursor(self) -> Cursor:
         """Return the highest position that is known to be final, or an UNPROVEN cursor if that knowledge is too old."""
         self.read(0, limit=0)
-        deadline, earlier = time.monotonic() + APPEND_WAIT_SECONDS, set(self.fence.observations)
+        deadline = time.monotonic() + APPEND_WAIT_SECONDS
+        old_observations = set(self.fence.observations)
         while not self._observe():
             # Wait only once for the same transactions, or a long one would slow down every request.
-            if time.monotonic() >= deadline or earlier.intersection(self.fence.observations):
+            if time.monotonic() >= deadline or old_observations.intersection(self.fence.observations):
                 self.read(self.fence.settled)  # Consecutive visible entries are final too.
-                self.read(settled := self.fence.settled, limit=0)
-                behind = self.fence.first_head - settled
-                if behind > MAX_REPEATS or (behind > 0 and self._may_have_expired(settled)):
+                settled = self.fence.settled
+                self.read(settled, limit=0)
+                # A browser that starts at `settled` would get too many entries again, or be reset at once.
+                repeats = self.fence.first_head - settled
+                if repeats > MAX_REPEATS or (repeats > 0 and self._may_have_expired(settled)):
                     return Cursor(self.state.head, UNPROVEN)
                 break
             time.sleep(APPEND_POLL_SECONDS)
-        final = Cursor(self.fence.settled, self.state.identity)
-        anchored = self.read(final.position, limit=0).end
-        return anchored if anchored.identity == final.identity else final
+        cursor = Cursor(self.fence.settled, self.state.identity)
+        # One more read finds the anchor, which is of no use if the server has changed meanwhile.
+        anchored_cursor = self.read(cursor.position, limit=0).end
+        return anchored_cursor if anchored_cursor.identity == cursor.identity else cursor
 
     def _observe(self) -> bool:
         """Update the fence from the appends that are in progress. Return whether all positions up to the head are final."""
-        fence, head, now = self.fence, self.state.head, time.monotonic()
+        fence = self.fence
+        head = self.state.head
+        now = time.monotonic()
         if now - fence.observed_at > OBSERVING_PAUSE_SECONDS:
             fence.first_head = head
-        fence.head, fence.observed_at = head, now
-        if fence.settled < head and (following := fence.check_appenders(self._id)):
-            fence.observe(head, following)
+        fence.head = head
+        fence.observed_at = now
+        if fence.settled < head and (xid_above_appenders := fence.check_appenders(self._id)):
+            fence.observe(head, xid_above_appenders)
         return bool(fence.settled >= head)
 
     def _may_have_expired(self, after: int) -> bool:

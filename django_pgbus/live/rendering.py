@@ -1,4 +1,9 @@
-"""Render updates as the view would, although its middleware has returned by then and the thread may be another one."""
+"""
+Render updates as the view would, although its middleware has returned by then and the thread may be another one.
+
+Django keeps the active language and time zone in asgiref's `Local` objects, whose values are context variables. A copy of
+the view's context therefore has them, unless asgiref changes them in place when a middleware deactivates them.
+"""
 
 from __future__ import annotations
 
@@ -38,9 +43,11 @@ class ViewContext:
     """The context variables, language, time zone and tenant that were active when the view asked for a response."""
 
     def __init__(self) -> None:
-        self._variables, self._thread = contextvars.copy_context(), threading.get_ident()
-        self._language, self._zone = translation.get_language(), timezone.get_current_timezone()
-        self._checked: list[Any] | None = None  # the variables' values when a call last had nothing to restore
+        self._variables = contextvars.copy_context()
+        self._thread = threading.get_ident()
+        self._language = translation.get_language()
+        self._zone = timezone.get_current_timezone()
+        self._checked_values: list[Any] | None = None  # those of `_variables` when a call last had nothing to restore
         # A coroutine has a connection object of its own, on which the middleware of django-tenants has selected nothing.
         has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
         self._tenants = {
@@ -50,35 +57,37 @@ class ViewContext:
         }
 
     def run(self, function: Callable[..., T], *args: Any) -> T:
-        """Call a function in the view's context."""
+        """Call a function in the view's context. In an event loop, await `enter_event_loop()` first."""
         if self._thread != threading.get_ident():
             self._variables.run(async_to_sync(_cross_threads))
             self._thread = threading.get_ident()
         if self._is_unchanged():  # Reading the language and time zone costs more than most updates.
             return self._variables.run(function, *args)
-        return self._variables.run(self._call, function, args)
+        return self._variables.run(self._restore_and_call, function, args)
 
     async def enter_event_loop(self) -> None:
-        """Prepare for calls of `run()` from this event loop."""
+        """Move the context to the event loop's thread. `run()` cannot, because `async_to_sync()` fails in that thread."""
         if self._thread != threading.get_ident():
             await asyncio.create_task(_cross_threads(), context=self._variables)
             self._thread = threading.get_ident()
 
     def _is_unchanged(self) -> bool:
-        if self._checked is None or len(self._checked) != len(self._variables):
+        if self._checked_values is None or len(self._checked_values) != len(self._variables):
             return False
-        return all(map(operator.is_, self._checked, self._variables.values()))
+        return all(map(operator.is_, self._checked_values, self._variables.values()))
 
-    def _call(self, function: Callable[..., T], args: tuple[Any, ...]) -> T:
+    def _restore_and_call(self, function: Callable[..., T], args: tuple[Any, ...]) -> T:
         with ExitStack() as stack:
-            if lacks_language := translation.get_language() != self._language:
+            lacks_language = translation.get_language() != self._language
+            if lacks_language:
                 stack.enter_context(translation.override(self._language))
-            if lacks_zone := timezone.get_current_timezone() is not self._zone:
+            lacks_zone = timezone.get_current_timezone() is not self._zone
+            if lacks_zone:
                 stack.enter_context(timezone.override(self._zone))
             for alias, selection in self._tenants.items():
                 stack.enter_context(tenants.selected(connections[alias], selection))
             if _COPIES_KEEP_LOCALS and not (lacks_language or lacks_zone or self._tenants):
-                self._checked = list(self._variables.values())
+                self._checked_values = list(self._variables.values())
             return function(*args)
 
 

@@ -3,6 +3,10 @@ Send a client's updates as server-sent events.
 
 Under ASGI the response stays open. Under WSGI it sends what is available and ends, because an open response would hold a
 thread. The browser then reconnects with the last event's id.
+
+A *client* holds the state of one response. Under ASGI it gets its updates from a *feed*, which polls for many clients, and
+the *hub* has all feeds of the process. In the response, `retry:` says after how many milliseconds the browser reconnects,
+and a line that starts with a colon is a comment. A `reset` event makes the browser reload its page.
 """
 
 from __future__ import annotations
@@ -85,8 +89,8 @@ def event(data: Any, *, id: object, name: str = "") -> bytes:
 
 
 def respond(request: HttpRequest, client: Client) -> HttpResponseBase:
-    """Return the response that sends a client's events."""
-    if not hasattr(request, "scope"):
+    """Return a response that ends at once under WSGI, and stays open under ASGI unless the process is full."""
+    if not hasattr(request, "scope"):  # Only an ASGI request has this attribute.
         return StreamingHttpResponse(_send_once(client), headers=HEADERS)
     if len(_open_clients) >= (limit := get_settings().LIVE_MAX_CLIENTS):
         return _come_back_later(request, limit)
@@ -95,7 +99,7 @@ def respond(request: HttpRequest, client: Client) -> HttpResponseBase:
 
 
 def refusal(status: int, message: str = "") -> HttpResponse:
-    """Return a plain text response that is not cached."""
+    """Return a response that is not an event stream, after which a browser's EventSource stops reconnecting."""
     headers = {"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store"}
     return HttpResponse(message, status=status, headers=headers)
 
@@ -118,13 +122,12 @@ def _come_back_later(request: HttpRequest, limit: int) -> HttpResponse:
             "Add processes, or raise PGBUS['LIVE_MAX_CLIENTS'].",
             limit,
         )
-    body = b": full\n" + _retry(request, RETRY_AFTER_SECONDS * 0.5, RETRY_AFTER_SECONDS * 1.5)
+    body = b": full\n" + _retry_field(request, RETRY_AFTER_SECONDS * 0.5, RETRY_AFTER_SECONDS * 1.5)
     return HttpResponse(body, headers={**HEADERS, "Retry-After": str(RETRY_AFTER_SECONDS)})
 
 
-def _retry(request: HttpRequest, earliest: float, latest: float) -> bytes:
-    """Tell the browser to wait for a random number of seconds before it reconnects."""
-    field = b"retry: %d\n" % (random.uniform(earliest, latest) * 1000)  # noqa: S311
+def _retry_field(request: HttpRequest, min_seconds: float, max_seconds: float) -> bytes:
+    field = b"retry: %d\n" % (random.uniform(min_seconds, max_seconds) * 1000)  # noqa: S311
     # htmx 4 obeys the field only as part of an event. Other clients may forget their last id at an event without one.
     return field + b"event: retry\n\n" if "HX-Request" in request.headers else field
 
@@ -132,7 +135,7 @@ def _retry(request: HttpRequest, earliest: float, latest: float) -> bytes:
 def _spread_retry(request: HttpRequest, clients: int) -> bytes:
     """Tell the browser when to reconnect, if this many clients lose their responses together."""
     seconds = min(max(clients / RETURNS_A_SECOND, MIN_SPREAD_SECONDS), MAX_SPREAD_SECONDS)
-    return _retry(request, seconds / 4, seconds)
+    return _retry_field(request, seconds / 4, seconds)
 
 
 async def _wait_for_turn_to_reset(shared: hub.Hub) -> None:
@@ -141,7 +144,7 @@ async def _wait_for_turn_to_reset(shared: hub.Hub) -> None:
     seconds = max(shared.next_reset_at - now, 0)
     if seconds < MAX_SPREAD_SECONDS:
         shared.next_reset_at = now + seconds + 1 / RETURNS_A_SECOND
-    else:
+    else:  # All turns within the longest wait are taken.
         seconds = random.uniform(0, MAX_SPREAD_SECONDS)  # noqa: S311
     await asyncio.wait([shared.stopping], timeout=seconds)
 
@@ -183,33 +186,38 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
             return
         feed = client.feed()
         feed.clients.add(client)
-        sent_at, chunk, spread_again_at = time.monotonic(), b"", 0.0
-        ends_at, stopping = sent_at + _lifetime(request, feed.hub), feed.hub.stopping
+        sent_at = time.monotonic()
+        ends_at = sent_at + _lifetime(request, feed.hub)
+        server_stopping = feed.hub.stopping
+        clients_for_next_retry = 0.0  # The browser gets a longer reconnection time once this many clients are open.
+        chunk = b""
         while True:
             now = time.monotonic()
-            if is_last := client.is_finished or now >= ends_at:
-                chunk += _spread_retry(request, 1)
-            elif (clients := len(_open_clients)) >= spread_again_at:
+            is_last = client.is_finished or now >= ends_at
+            if is_last:  # This response ends alone, so the browser may return soon.
+                chunk += _spread_retry(request, clients=1)
+            elif (clients := len(_open_clients)) >= clients_for_next_retry:
                 # This is sent in advance, because the process may be killed.
                 chunk += _spread_retry(request, clients)
-                spread_again_at = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
-            is_last = is_last or stopping.done()
+                clients_for_next_retry = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
+            is_last = is_last or server_stopping.done()
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"
+
             for start in range(0, len(chunk), SLICE_BYTES):
                 # The server stops reading this generator while the client's socket is full.
-                drop = task.get_loop().call_later(hub.STALLED_SECONDS, task.cancel, "The live client stopped reading.")
+                timer = task.get_loop().call_later(hub.STALLED_SECONDS, task.cancel, "The live client stopped reading.")
                 try:
                     yield chunk[start : start + SLICE_BYTES]
                 finally:
-                    drop.cancel()
+                    timer.cancel()
                 sent_at = now
             if is_last:
                 return
             chunk = await client.receive(feed)
             if chunk.startswith(b"event: reset\n"):
                 await _wait_for_turn_to_reset(feed.hub)
-                if stopping.done():  # The page could not reload now. The next process resets it.
+                if server_stopping.done():  # The page could not reload now. The next process resets it.
                     return
     finally:
         leave()

@@ -1,4 +1,8 @@
-"""The SQL that reads jobs and streams for browsers. None of it locks a row or takes a transaction id."""
+"""
+The SQL that reads jobs and streams for browsers. None of it locks a row or takes a transaction id.
+
+In a `LogStatement`, `pgbus_stream_0` stands for the table of one stream, and `pgbus_stream_0_position` for its sequence.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.progress.sql import READ as READ_PROGRESS
@@ -37,6 +41,7 @@ READ_ENTRIES = LogStatement(
         ) AS entry
         WINDOW so_far AS (ORDER BY entry.position ROWS UNBOUNDED PRECEDING)
     ), unbroken AS MATERIALIZED (
+        -- Above `final`, no position is missing as long as the n-th entry has the position `final` + n.
         SELECT position, appended_at, payload FROM visible WHERE position <= %(final)s::bigint + above_final
     ), ready AS (
         SELECT position, appended_at, payload::text AS payload
@@ -45,6 +50,7 @@ READ_ENTRIES = LogStatement(
     ), stream AS MATERIALIZED (
         SELECT {_IDENTITY} AS identity, ({SERVER.sql}) AS server,
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
+               -- The position and time of the newest entry up to `after`, which another server must have too.
                (
                    SELECT ARRAY[position, (extract(epoch FROM appended_at) * 1000000)::bigint]
                    FROM pgbus_stream_0
@@ -52,9 +58,11 @@ READ_ENTRIES = LogStatement(
                    ORDER BY position DESC
                    LIMIT 1
                ) AS earlier,
+               -- A younger stream cannot have lost an entry to its retention.
                (
                    SELECT created_at + retention < statement_timestamp() FROM pgbus_streams WHERE id = %(stream)s::bigint
                ) IS TRUE AS outlived_retention,
+               -- The caller checks these to decide whether this connection can prove a position final.
                pg_is_in_recovery() AS is_standby,
                pg_current_xact_id_if_assigned() IS NOT NULL AS has_written,
                has_sequence_privilege('pgbus_stream_0_position', 'USAGE, SELECT') AS may_read_sequence,

@@ -1,4 +1,11 @@
-"""`stream_response()`: send a stream's entries to a browser."""
+"""
+`stream_response()`: send a stream's entries to a browser.
+
+A *client* is one response, and its *cursor* is the position up to which it has read. A cursor's *identity* names the server
+that issued the position. Each event has a cursor as its id, after which a browser resumes when it reconnects. A `reset`
+event tells the browser that it may have missed entries, so that it reloads. Under ASGI, one *feed* polls the stream for all
+clients of the process, one *page* of entries at a time.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +13,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django.db import Error as DatabaseError
 from django.http import HttpRequest
@@ -28,7 +35,8 @@ KEPT_ENTRIES: Final = 1000
 KEPT_CHARACTERS: Final = 16 << 20
 MAX_POLL_PAGES: Final = 10  # for one response under WSGI
 
-_logged: deque[tuple[str, Cursor, type]] = deque(maxlen=100)  # the latest errors of `render`, which all clients repeat
+# The latest errors of `render` as (stream, entry, exception class). Every client meets the same error, but one logs it.
+_logged_errors: deque[tuple[str, Cursor, type]] = deque(maxlen=100)
 
 
 def stream_response(
@@ -45,12 +53,17 @@ def stream_response(
     name = name_of(stream)
     if render is not None and not callable(render):
         raise TypeError(f"render must be a function that takes an entry, got {short_repr(render)}.")
-    given = request.headers.get("Last-Event-ID") or request.GET.get("after")
-    cursor = Cursor.parse(given) if given else None
-    if given and cursor is None:
-        message = f"Expected an event's id or the result of live.position(), got {short_repr(given)}."
+    after = request.headers.get("Last-Event-ID") or request.GET.get("after")
+    cursor = Cursor.parse(after) if after else None
+    if after and cursor is None:
+        message = f"Expected an event's id or the result of live.position(), got {short_repr(after)}."
         return responses.refusal(HTTPStatus.BAD_REQUEST, message)
     return responses.respond(request, StreamClient(name, cursor, render))
+
+
+class _KeptPage(NamedTuple):
+    after: int  # the position that the page follows
+    page: Page
 
 
 class StreamFeed(hub.Feed):
@@ -60,26 +73,26 @@ class StreamFeed(hub.Feed):
         super().__init__(shared)
         self.name = name
         self.cursor: Cursor | None = None
-        self._pages: list[tuple[int, Page]] = []  # each with the position that it follows
+        self._pages: list[_KeptPage] = []
         shared.listen()
 
     async def poll(self) -> bool:
-        """Read the next page."""
+        """Read and keep the next page. Return whether it was full, so that the next poll follows at once."""
         try:
             page = await self.hub.call(self._read)
         except Exception:  # Each client then reads by itself, and its response raises the error.
             self.cursor = None
             return False
-        if page is None:
+        if page is None:  # The database cannot be read at the moment.
             return False
         if self.cursor is None or page.is_reset or page.end.identity != self.cursor.identity:
             self._pages.clear()
         if self.cursor and page.entries:
             self._trim()
-            self._pages.append((self.cursor.position, page))
+            self._pages.append(_KeptPage(self.cursor.position, page))
         self.cursor = page.end
         if page.has_more:
-            self.due.set()
+            self.poll_requested.set()
         return len(page.entries) == PAGE_ENTRIES or page.size >= PAGE_BYTES
 
     def page_after(self, cursor: Cursor | None) -> Page | None:
@@ -89,7 +102,7 @@ class StreamFeed(hub.Feed):
             return None
         if cursor.position >= end.position:
             return Page(cursor)
-        return next((page for after, page in reversed(self._pages) if after <= cursor.position), None)
+        return next((kept.page for kept in reversed(self._pages) if kept.after <= cursor.position), None)
 
     def _read(self) -> Page:
         self.stream_id = logs.find(self.name).id
@@ -97,8 +110,9 @@ class StreamFeed(hub.Feed):
 
     def _trim(self) -> None:
         entries = characters = 0
-        for count, (_, page) in enumerate(reversed(self._pages), 1):
-            entries, characters = entries + len(page.entries), characters + page.size
+        for count, kept in enumerate(reversed(self._pages), 1):
+            entries += len(kept.page.entries)
+            characters += kept.page.size
             if entries >= KEPT_ENTRIES or characters >= KEPT_CHARACTERS:
                 del self._pages[:-count]
                 return
@@ -116,7 +130,7 @@ class StreamClient(responses.Client):
         self._has_caught_up = False
 
     def poll(self) -> Iterator[bytes]:
-        """Yield the events of the available entries."""
+        """Yield the events of up to `MAX_POLL_PAGES` pages. The browser gets the rest when it reconnects."""
         for _ in range(MAX_POLL_PAGES):
             page = read_page(self._name, self._cursor)
             yield self._events(page)
@@ -124,21 +138,24 @@ class StreamClient(responses.Client):
                 return
 
     def feed(self) -> hub.Feed:
-        """Return the stream's feed."""
+        """Return the feed that all clients of this stream share. The first one starts it."""
         return hub.feed_for(StreamFeed, self._name)
 
     async def receive(self, feed: StreamFeed) -> bytes:
         """Return the events of the next page, from the feed's memory if possible."""
         if self._view:
             await self._view.enter_event_loop()
-        cursor, page = self._cursor, feed.page_after(self._cursor)
+        cursor = self._cursor
+        page = feed.page_after(cursor)
         if page is not None:
             self._has_caught_up |= not page.entries
         elif self._has_caught_up and cursor and feed.cursor and cursor.identity == feed.cursor.identity:
-            self.is_finished = True  # It has fallen too far behind.
+            # The client had caught up, but has fallen behind all kept pages. End the response; the browser can resume.
+            self.is_finished = True
             return b""
         else:
             page = await feed.hub.call(read_page, self._name, cursor)
+        # The page is None while the database cannot be read.
         if page is None or (page.end == cursor and not page.is_reset):
             await feed.polled.wait()
             return b""
@@ -149,14 +166,16 @@ class StreamClient(responses.Client):
         return b"" if self._cursor == self._last_id else self._event("position", self._cursor, name="position")
 
     def _event(self, data: Any, id: Cursor | None, name: str = "") -> bytes:
-        encoded, self._last_id = responses.event(data, id=id, name=name), id
+        encoded = responses.event(data, id=id, name=name)
+        self._last_id = id
         return encoded
 
     def _events(self, page: Page) -> bytes:
-        before, self._cursor = self._cursor, page.end
+        before = self._cursor
+        self._cursor = page.end
         if page.is_reset:
             return self._event("reset", page.end, name="reset")
-        if before is None:
+        if before is None:  # The first page has no entries. It only finds the position at which the client starts.
             return self.bookmark()
         if self._view and page.entries:
             return self._view.run(self._entry_events, page, before)
@@ -165,25 +184,31 @@ class StreamClient(responses.Client):
     def _entry_events(self, page: Page, before: Cursor) -> bytes:
         events: list[bytes] = []
         failures: list[tuple[Cursor, Exception]] = []
-        render, last_id = self._render, self._last_id
+        render = self._render
+        last_id = self._last_id
         for entry, id in zip(page.entries, page.ids, strict=True):
-            if entry.position <= before.position:
+            if entry.position <= before.position:  # A page from the feed can begin before this client's cursor.
                 continue
             try:
-                if (data := entry.payload if render is None else render(entry)) is not None:
+                data = entry.payload if render is None else render(entry)
+                if data is not None:
                     events.append(self._event(data, id))
             except Exception as error:
                 if isinstance(error, DatabaseError) and is_connection_loss(error):  # The entry is not at fault.
-                    self._cursor, self._last_id = before, last_id
+                    # None of this page's events will be sent, so the browser must resume before it.
+                    self._cursor = before
+                    self._last_id = last_id
                     raise
                 failures.append((id, error))
         if failures:
-            _log_skipped(self._name, len(failures), *failures[0])
+            first_id, first_error = failures[0]
+            _log_skipped(self._name, len(failures), first_id, first_error)
         return b"".join(events)
 
 
 def _log_skipped(name: str, count: int, first: Cursor, error: Exception) -> None:
-    if (key := (name, first, type(error))) not in _logged.copy():  # Another thread may append meanwhile.
-        _logged.append(key)
+    key = (name, first, type(error))
+    if key not in _logged_errors.copy():  # Another thread may append meanwhile.
+        _logged_errors.append(key)
         message = "Skipped entry %d of stream %r, and %d more, in a live response, because rendering failed."
         logger.error(message, first.position, name, count - 1, exc_info=error)
