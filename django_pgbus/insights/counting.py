@@ -13,7 +13,7 @@ from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Succ
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
 
-PART: Final = "counting of runs"
+PART: Final = "counting of runs"  # names this work in the `loop_failed` signal
 FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
 MAX_WRITE_INTERVAL_SECONDS: Final = 2.0  # so that the current rates follow a change within seconds
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
@@ -26,24 +26,22 @@ RUN_OUTCOMES: Final = {
     Superseded: RunOutcome.SUPERSEDED,
     Requeued: RunOutcome.HANDED_BACK,
 }
-SNOOZED: Final = RunOutcome.SNOOZED
 
 
 class Counter:
     """This process's unwritten run statistics. The thread that stores job outcomes writes them on its connection."""
 
     def __init__(self, interval: float) -> None:
-        """`interval` is the time between two writes, within the limits above."""
         self._interval = min(max(interval, FIRST_WRITE_SECONDS), MAX_WRITE_INTERVAL_SECONDS)
         self._tally = Tally()
-        self._due = 0.0  # monotonic time of the next write
+        self._next_write_at = 0.0
         self._written_at = float("-inf")
         self.flush_requested = False  # set at shutdown, to write without waiting
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
         """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
         if not self._tally:
-            self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
+            self._next_write_at = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add
         for outcome in outcomes:
             delivery = outcome.delivery
@@ -53,7 +51,7 @@ class Counter:
 
     @property
     def has_unwritten(self) -> bool:
-        """Return whether there are counts that have not been written."""
+        """Return whether a shutdown has to wait for another write."""
         return bool(self._tally)
 
     def write_if_due(self) -> float:
@@ -62,19 +60,19 @@ class Counter:
             self.flush_requested = False
             return float("inf")
         now = time.monotonic()
-        if now < self._due and not self.flush_requested:
-            return self._due - now
+        if now < self._next_write_at and not self.flush_requested:
+            return self._next_write_at - now
         # Clear the shutdown's request to flush the statistics before writing them. Shutdown then waits for only one
         # write, even if it fails.
         self.flush_requested = False
-        self._due = now + self._interval
+        self._next_write_at = now + self._interval
         try:
             self._tally.write()
         except Exception as error:
             if is_connection_loss(error):
                 raise
             if not is_conflict(error):  # A lock conflict is not reported. The next write retries.
-                self._due = now + RETRY_SECONDS
+                self._next_write_at = now + RETRY_SECONDS
                 signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
         else:
             self._written_at = now
@@ -82,11 +80,12 @@ class Counter:
 
 
 def run_outcome_of(outcome: Outcome) -> RunOutcome:
-    """Return the category under which the run statistics count an outcome."""
+    """Return the category under which an outcome is counted, unless the caller of `Counter.count()` overrides it."""
+    # The task expects this exception, as with Celery's `throws`, so the job does not count as dead.
     if type(outcome) is DeadLettered and outcome.reason == EXPECTED:
         return RunOutcome.FAILED
     if type(outcome) is Rescheduled and outcome.is_snooze:
-        return SNOOZED
+        return RunOutcome.SNOOZED
     return RUN_OUTCOMES[type(outcome)]
 
 

@@ -10,45 +10,41 @@ from django_pgbus.insights.stats import BOUNDS, Runs
 from django_pgbus.plugins import families
 from django_pgbus.plugins.families import Histogram, Metric, MetricKind, Readings, Section
 
-TASK: Final = ("task", "queue")
+LABELS: Final = ("task", "queue")
 OUTCOMES: Final = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back")
 
 RUNS: Final = Metric(
     "pgbus_runs_total",
     "Runs of tasks and event handlers by outcome: succeeded, failed (will be retried), dead (failed "
     "permanently), snoozed, superseded (lost its lease) or handed_back (requeued at shutdown).",
-    (*TASK, "outcome"),
+    (*LABELS, "outcome"),
     MetricKind.COUNTER,
 )
-RUN_SECONDS: Final = Metric("pgbus_run_seconds", "Duration of completed runs.", TASK, MetricKind.HISTOGRAM)
+RUN_SECONDS: Final = Metric("pgbus_run_seconds", "Duration of completed runs.", LABELS, MetricKind.HISTOGRAM)
 WAIT_SECONDS: Final = Metric(
-    "pgbus_wait_seconds", "Time from when a job became ready until its run started.", TASK, MetricKind.HISTOGRAM
+    "pgbus_wait_seconds", "Time from when a job became ready until its run started.", LABELS, MetricKind.HISTOGRAM
 )
 
 
 def read(readings: Readings) -> None:
     """Read the run counts and durations of the busiest tasks."""
-    for alike in readings.first(_by_labels(stats.totals(2 * families.MAX_SERIES))):
-        task, queue = alike[0].task, alike[0].queue
+    # A task and an event handler can have the same labels, so each series may take two rows.
+    for group in readings.first(_group_by_labels(stats.totals(most=2 * families.MAX_SERIES))):
+        labels = (group[0].task, group[0].queue)
         for outcome in OUTCOMES:
-            readings.set(RUNS, sum(getattr(runs, outcome) for runs in alike), task, queue, outcome)
-        readings.set(
-            RUN_SECONDS, _histogram((runs.run for runs in alike), sum(runs.run_seconds for runs in alike)), task, queue
-        )
-        readings.set(
-            WAIT_SECONDS,
-            _histogram((runs.wait for runs in alike), sum(runs.wait_seconds for runs in alike)),
-            task,
-            queue,
-        )
+            readings.set(RUNS, sum(getattr(runs, outcome) for runs in group), *labels, outcome)
+        run_times = _histogram((runs.run for runs in group), sum(runs.run_seconds for runs in group))
+        readings.set(RUN_SECONDS, run_times, *labels)
+        waits = _histogram((runs.wait for runs in group), sum(runs.wait_seconds for runs in group))
+        readings.set(WAIT_SECONDS, waits, *labels)
 
 
-def _by_labels(found: Iterable[Runs]) -> list[list[Runs]]:
-    """Group the rows by (task, queue), because two samples with the same labels would make the whole scrape invalid."""
-    alike: dict[tuple[str, str], list[Runs]] = {}
-    for runs in found:
-        alike.setdefault((runs.task, runs.queue), []).append(runs)
-    return list(alike.values())
+def _group_by_labels(totals: Iterable[Runs]) -> list[list[Runs]]:
+    """Group the rows, because two samples with the same labels would make the whole scrape invalid."""
+    groups: dict[tuple[str, str], list[Runs]] = {}
+    for runs in totals:
+        groups.setdefault((runs.task, runs.queue), []).append(runs)
+    return list(groups.values())
 
 
 def _histogram(counts: Iterable[Sequence[int]], seconds: float) -> Histogram:

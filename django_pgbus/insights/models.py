@@ -56,7 +56,7 @@ class RunCount(models.Model):
     run_seconds = models.FloatField(_("total run time in seconds"), db_default=0.0)
     wait_seconds = models.FloatField(_("total wait time in seconds"), db_default=0.0)
     longest = models.FloatField(_("longest run time in seconds"), db_default=0.0)
-    # Histograms of the run times and queue waits, with the buckets of `histogram.BOUNDS`.
+    # Histograms of the run times and queue waits, with the buckets of `recording.BOUNDS`.
     run = HistogramField(models.BigIntegerField(), verbose_name=_("run time histogram"))
     wait = HistogramField(models.BigIntegerField(), verbose_name=_("wait time histogram"))
 

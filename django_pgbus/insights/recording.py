@@ -1,4 +1,8 @@
-"""Sum the outcomes and durations of runs in a worker's memory, and write the sums to the database."""
+"""
+Sum the outcomes and durations of runs in a worker's memory, and write the sums to the database.
+
+There are separate sums for each *pair* of task and queue. A histogram is a list with one count for each bucket of `BOUNDS`.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ Pair = tuple[str, str, bool]  # queue, task path, and whether the task is an eve
 
 
 class RunOutcome(IntEnum):
-    """The outcome under which a run is counted."""
+    """Each value is an index of `RunSums.by_outcome`, and each name, in lower case, a column of the table."""
 
     SUCCEEDED = 0
     FAILED = 1  # failed, and will be retried
@@ -45,10 +49,10 @@ LAST_TIMED_OUTCOME: Final = int(RunOutcome.SNOOZED)
 class RunSums:
     """The outcome counts and duration histograms of one (task, queue) pair."""
 
-    __slots__ = ("longest", "numbers", "run", "run_seconds", "wait", "wait_seconds")
+    __slots__ = ("by_outcome", "longest", "run", "run_seconds", "wait", "wait_seconds")
 
     def __init__(self) -> None:
-        self.numbers = [0] * len(RunOutcome)
+        self.by_outcome = [0] * len(RunOutcome)
         self.run_seconds = self.wait_seconds = self.longest = 0.0
         self.run = [0] * BUCKETS
         self.wait = [0] * BUCKETS
@@ -63,10 +67,10 @@ class Tally:
     """
 
     def __init__(self) -> None:
-        self._counts: dict[Pair, RunSums] = {}
+        self._sums: dict[Pair, RunSums] = {}
 
     def __len__(self) -> int:
-        return len(self._counts)
+        return len(self._sums)
 
     def add(self, delivery: Delivery, outcome: RunOutcome, ran_for: float | None) -> None:
         """
@@ -75,24 +79,25 @@ class Tally:
         `ran_for` is the run time in seconds, or None if the job did not run.
         """
         pair = (delivery.level.queue, delivery.task, delivery.event is not None)
-        count = self._counts.get(pair) or self._new(pair)
-        count.numbers[outcome] += 1
+        sums = self._sums.get(pair) or self._new_sums(pair)
+        sums.by_outcome[outcome] += 1
         if ran_for is None or outcome > LAST_TIMED_OUTCOME:
             return
-        count.run_seconds += ran_for
-        count.run[bisect_left(BOUNDS, ran_for)] += 1
-        if ran_for > count.longest:
-            count.longest = ran_for
-        ready_at, started_at = delivery.ready_at, delivery.started_at
+        sums.run_seconds += ran_for
+        sums.run[bisect_left(BOUNDS, ran_for)] += 1
+        if ran_for > sums.longest:
+            sums.longest = ran_for
+        ready_at = delivery.ready_at
+        started_at = delivery.started_at
         if ready_at is not None and started_at:
             waited = started_at - ready_at if started_at > ready_at else 0.0
-            count.wait_seconds += waited
-            count.wait[bisect_left(BOUNDS, waited)] += 1
+            sums.wait_seconds += waited
+            sums.wait[bisect_left(BOUNDS, waited)] += 1
 
-    def _new(self, pair: Pair) -> RunSums:
-        if len(self._counts) >= MAX_PAIRS:
+    def _new_sums(self, pair: Pair) -> RunSums:
+        if len(self._sums) >= MAX_PAIRS:
             pair = OVERFLOW_PAIR
-        return self._counts.setdefault(pair, RunSums())
+        return self._sums.setdefault(pair, RunSums())
 
     def write(self) -> int:
         """
@@ -103,19 +108,20 @@ class Tally:
 
         Locks: none.
         """
-        if not self._counts:
+        if not self._sums:
             return 0
         with transaction.atomic(using=database()), bounded():
             set_lock_timeout(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
-            written = sql.COUNT.count(**_columns(self._counts))
-            self._counts = {}
-        return written
+            row_count = sql.COUNT.count(**_columns(self._sums))
+            self._sums = {}
+        return row_count
 
 
-def _columns(counts: dict[Pair, RunSums]) -> dict[str, Any]:
-    queues, tasks, events = zip(*counts, strict=True)
-    rows: Sequence[RunSums] = list(counts.values())
-    by_outcome = list(zip(*(row.numbers for row in rows), strict=True))
+def _columns(sums: dict[Pair, RunSums]) -> dict[str, Any]:
+    """Return one array for each column, with one element for each pair. The histograms are joined end to end."""
+    queues, tasks, events = zip(*sums, strict=True)
+    rows = list(sums.values())
+    by_outcome = list(zip(*(row.by_outcome for row in rows), strict=True))
     return {
         "queues": texts(queues),
         "tasks": texts(tasks),
@@ -138,7 +144,7 @@ EMPTY_HISTOGRAM: Final = (0,) * BUCKETS
 
 
 def bucket(seconds: float) -> int:
-    """Return the index of the bucket for a duration."""
+    """Return the index under which a histogram counts a duration. `Tally.add()` does the same inline, for speed."""
     return bisect_left(BOUNDS, seconds)
 
 
@@ -152,13 +158,21 @@ def percentile(counts: Sequence[int], q: float, longest: float | None = None) ->
     """
     if not (total := sum(counts)):
         return None
-    rank, below = min(max(q, 0.0), 1.0) * total, 0
-    for number, count in enumerate(counts):
-        if count and below + count >= rank:
-            low = BOUNDS[number - 1] if number else 0.0
-            high = BOUNDS[number] if number < len(BOUNDS) else low if longest is None else longest
-            if longest is not None:
-                low, high = min(low, longest), min(high, longest)
-            return low + (high - low) * ((rank - below) / count)
-        below += count
+    rank = min(max(q, 0.0), 1.0) * total
+    count_below = 0
+    for index, count in enumerate(counts):
+        if count and count_below + count >= rank:
+            low, high = _bucket_range(index, longest)
+            return low + (high - low) * ((rank - count_below) / count)
+        count_below += count
     raise AssertionError("unreachable")
+
+
+def _bucket_range(index: int, longest: float | None) -> tuple[float, float]:
+    low = BOUNDS[index - 1] if index else 0.0
+    is_last = index >= len(BOUNDS)
+    if longest is None:
+        high = low if is_last else BOUNDS[index]
+        return low, high
+    high = longest if is_last else BOUNDS[index]
+    return min(low, longest), min(high, longest)

@@ -1,5 +1,11 @@
 """
-The SQL statements that write and merge run statistics. Each statement declares the tables whose rows it locks.
+The SQL statements that write, merge and read run statistics.
+
+A row of `pgbus_run_counts` sums the runs of one task in one queue, in the period that starts at `bucket`. Workers insert
+rows with the `resolution` 'raw', which are later merged into 'minute', 'ten_minutes' and 'hour' rows. Each run is in
+exactly one of these, however far the merges have got, and once merged also in an all-time 'total' row. `event` marks an
+event handler. `run` and `wait` are histograms of the run time and the time in the queue. Their 16 counts are summed one by
+one, because PostgreSQL cannot add arrays.
 
 No statement waits for a row lock: workers only insert, and the periodic merges skip locked rows. A merge deletes rows in
 the same statement that inserts their sum, so readers always see each run exactly once.
@@ -100,15 +106,18 @@ ROLL_UP = Statement(
                    sum(counted.wait[13]), sum(counted.wait[14]), sum(counted.wait[15]), sum(counted.wait[16])
                ]::bigint[] AS wait
         FROM (
+            -- The deleted rows count towards their coarser period,
             SELECT %(coarser)s::text AS resolution,
                    date_bin(%(span)s::interval, gone.bucket, 'epoch'::timestamptz) AS span,
                    gone.*
             FROM gone
             UNION ALL
+            -- and raw ones also towards the new total, which has no period and takes the latest row's time.
             SELECT 'total', NULL, gone.*
             FROM gone
             WHERE %(finer)s::text = 'raw'
             UNION ALL
+            -- The new total includes the one that it replaces.
             SELECT 'total', NULL, before.*
             FROM before
         ) AS counted
@@ -120,8 +129,8 @@ ROLL_UP = Statement(
     locks=("run_counts",),
 )
 
-# --- retention ----------------------------------------------------------------------------------------
-
+# Delete one batch of old rows. `after` is the `reached` of the previous batch, and the subquery hides the limit from the
+# planner; see `next_batch()`.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_run_counts
@@ -142,9 +151,6 @@ PURGE = Statement(
 
 
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
-# Apart from the all-time 'total' rows, each run is counted in exactly one row: a raw, minute, ten-minute or hourly one.
-# To cover a period, a statement therefore sums the rows of every resolution except 'total', no matter how many of them
-# have been merged into coarser rows. Histograms are summed element by element, because PostgreSQL cannot add arrays.
 
 # Sum the runs in a time window, either overall, by task or by queue. A column that is not grouped by is returned as ''. The
 # start of the window is aligned to a multiple of its step length, so that it covers the same runs as `SERIES`.
@@ -367,6 +373,7 @@ USUAL_SECONDS = Statement(
     """
 )
 
+# Each task's average run time in the period whose condition replaces the braces.
 _AVERAGES = """
         SELECT task, sum(succeeded + failed + dead + snoozed)::bigint AS runs,
                sum(run_seconds) / sum(succeeded + failed + dead + snoozed)::float8 AS seconds

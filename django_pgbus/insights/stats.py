@@ -2,7 +2,8 @@
 Read-only statistics about job runs, for your own code, the admin, the metrics and the MCP tools.
 
 Each function runs one query, on a table whose size depends on the number of tasks and not on the number of jobs. Workers
-write their counts every two seconds, so the last few seconds may be missing.
+write their counts every two seconds, so the last few seconds may be missing. `most` is the largest number of results, and an
+empty `task` or `queue` filters nothing.
 """
 
 from __future__ import annotations
@@ -211,7 +212,8 @@ def totals(most: int = 500) -> list[Runs]:
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
     """Return the combined statistics of all runs in a window, optionally filtered by `task` and `queue`."""
-    return next(iter(_grouped(window, task=task, queue=queue, most=1)), NO_RUNS)
+    groups = _grouped(window, task=task, queue=queue, most=1)
+    return groups[0] if groups else NO_RUNS
 
 
 def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: str = "", queue: str = "") -> list[Runs]:
@@ -225,8 +227,10 @@ def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: st
         raise ValueError(f"order must be one of {', '.join(ORDERS)}, got {order!r}.")
     if order != "slowest":
         return _grouped(window, by_task=True, task=task, queue=queue, order=order, most=most)
-    found = _grouped(window, by_task=True, task=task, queue=queue, order="average", most=max(most, SLOWEST_CANDIDATES))
-    return sorted(found, key=lambda runs: -(runs.run_percentile(0.95) or 0.0))[:most]
+    # SQL does not compute the percentile, so it only chooses the candidates, by their average.
+    limit = max(most, SLOWEST_CANDIDATES)
+    candidates = _grouped(window, by_task=True, task=task, queue=queue, order="average", most=limit)
+    return sorted(candidates, key=lambda runs: -(runs.run_percentile(0.95) or 0.0))[:most]
 
 
 def by_queue(window: Window, most: int = 100, task: str = "", queue: str = "") -> list[Runs]:
@@ -291,9 +295,16 @@ def slowdowns(window: Window, most: int = 10, task: str = "", queue: str = "") -
     The last hour is compared with the 24 hours that end with the same hour yesterday. For a longer window, the last 24
     hours are compared with the 24 hours before them.
     """
-    recent, until = ("1 hour", "23 hours") if window is Window.HOUR else ("24 hours", "24 hours")
-    least = {"runs": MIN_COMPARED_RUNS, "factor": MIN_SLOWDOWN_FACTOR, "seconds": MIN_SLOWDOWN_SECONDS}
-    rows = sql.SLOWDOWNS.rows(recent=recent, until=until, task=task, queue=queue, most=most, **least)
+    rows = sql.SLOWDOWNS.rows(
+        recent="1 hour" if window is Window.HOUR else "24 hours",
+        until="23 hours" if window is Window.HOUR else "24 hours",  # how long ago the earlier period ended
+        task=task,
+        queue=queue,
+        most=most,
+        runs=MIN_COMPARED_RUNS,
+        factor=MIN_SLOWDOWN_FACTOR,
+        seconds=MIN_SLOWDOWN_SECONDS,
+    )
     return [Slowdown(**row._asdict()) for row in rows]
 
 
@@ -307,8 +318,10 @@ def _grouped(
     by_queue: bool = False,
     order: str = "run_seconds",
 ) -> list[Runs]:
-    grouping = {"by_task": by_task, "by_queue": by_queue, "order": order, "most": most}
-    return _runs(sql.GROUPED.rows(**_span(window), **grouping, task=task, queue=queue))
+    rows = sql.GROUPED.rows(
+        **_span(window), by_task=by_task, by_queue=by_queue, order=order, most=most, task=task, queue=queue
+    )
+    return _runs(rows)
 
 
 def _span(window: Window) -> dict[str, str]:
@@ -319,6 +332,6 @@ def _runs(rows: Sequence[Any]) -> list[Runs]:
     return [Runs(**{**row._asdict(), "run": tuple(row.run), "wait": tuple(row.wait)}) for row in rows]
 
 
-def _average(seconds: float, counts: Sequence[int]) -> float | None:
-    number = sum(counts)
-    return seconds / number if number else None
+def _average(seconds: float, histogram: Sequence[int]) -> float | None:
+    timed_runs = sum(histogram)
+    return seconds / timed_runs if timed_runs else None

@@ -1,4 +1,9 @@
-"""Merge run statistics into coarser rows and delete old rows. Each call handles a limited number of rows."""
+"""
+Merge run statistics into coarser rows and delete old rows.
+
+Workers insert "raw" rows, which are merged by the minute and also added to the all-time "total" of their task and queue.
+Each sweep handles at most `MAX_ROWS` rows, and returns how many it merged or deleted.
+"""
 
 from __future__ import annotations
 
@@ -17,47 +22,32 @@ TOTAL_RETENTION: Final = "366 days"
 
 
 def sum_written() -> int:
-    """
-    Merge the rows that workers inserted into one-minute rows and the all-time totals. Return the number of rows merged.
-
-    The last minute stays unmerged, for `stats.current_rates()`. Locks: run_counts (SKIP LOCKED).
-    """
+    """Leave the last minute unmerged, for `stats.current_rates()`. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("raw", "minute", span="1 minute", age="1 minute")
 
 
 def sum_minutes() -> int:
-    """
-    Merge one-minute rows older than two hours into ten-minute rows, and return the number of rows merged.
-
-    Locks: run_counts (SKIP LOCKED).
-    """
+    """Merge the minutes that the chart of the last hour no longer needs. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("minute", "ten_minutes", span="10 minutes", age=MINUTE_RETENTION)
 
 
 def sum_ten_minutes() -> int:
-    """
-    Merge ten-minute rows older than 26 hours into hourly rows, and return the number of rows merged.
-
-    Locks: run_counts (SKIP LOCKED).
-    """
+    """Merge the rows that the chart of the last day no longer needs. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTE_RETENTION)
 
 
 def purge_hours(bookmark: Bookmark | None = None) -> int:
-    """Delete hourly rows older than eight days, and return the number deleted. Locks: run_counts (SKIP LOCKED)."""
+    """Delete the hours that the chart of the last week no longer needs. Locks: run_counts (SKIP LOCKED)."""
     return len(next_batch(sql.PURGE, bookmark, resolution="hour", age=HOUR_RETENTION, limit=MAX_ROWS))
 
 
 def purge_totals(bookmark: Bookmark | None = None) -> int:
-    """
-    Delete the totals of (task, queue) pairs that have not run for a year, and return the number deleted.
-
-    Locks: run_counts (SKIP LOCKED).
-    """
+    """Forget the tasks and queues that are no longer in use. Locks: run_counts (SKIP LOCKED)."""
     return len(next_batch(sql.PURGE, bookmark, resolution="total", age=TOTAL_RETENTION, limit=MAX_ROWS))
 
 
 def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:
+    """Merge `finer` rows into `coarser` ones that each cover `span`, once their whole period is older than `age`."""
     return int(sql.ROLL_UP.row(finer=finer, coarser=coarser, span=span, age=age, limit=MAX_ROWS).rows)
 
 

@@ -1,4 +1,10 @@
-"""Hold the start and the end of one run's log in bounded memory."""
+"""
+Hold the start and the end of one run's log in bounded memory.
+
+The first records form the *head*, and the latest ones the *tail*. Those in between are *cut*. A new record is *pending* at
+first, because a handler of the project may still *redact* it, and then the redacted text is kept. It is *observed* if it
+was copied after the project's filters had run. The job's sensitive arguments are *masked* only later, in an *excerpt*.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +35,12 @@ class Excerpt(NamedTuple):
     head: str
     cut: int
     tail: str
-    is_kept: bool  # whatever the run's outcome
+    is_kept: bool  # The log is stored even if the run succeeds.
 
 
 class _Record(NamedTuple):
     text: str
-    cut: int  # the number of characters missing from the middle of `text`
+    cut_characters: int  # They are missing from the middle of `text`.
 
 
 class Pending(NamedTuple):
@@ -44,7 +50,7 @@ class Pending(NamedTuple):
     prefix: str
     message: str
     trace: str
-    is_observed: bool = False  # whether `message` was taken after the project's filters
+    is_observed: bool = False
     is_redacted: bool = False  # by a formatter
 
 
@@ -52,13 +58,13 @@ class Buffer:
     """The records of one run, not yet masked. The caller keeps threads from using it at the same time."""
 
     def __init__(self, keep: str) -> None:
-        self.keep = keep
+        self.keep = keep  # the task's `keep_log`, or else the setting KEEP_LOG
         self.pending: dict[object, Pending] = {}  # oldest first, under one key for each log call
         self.head: list[_Record] = []
         self.tail: deque[_Record] = deque()
         self.cut = 0
         self.withheld: Counter[str] = Counter()  # the records that only an unobserved handler got, by its class name
-        self._total = self._tail_size = 0
+        self._total_size = self._tail_size = 0
         self.relayed: Excerpt | None = None  # replaces the records if a child of the process pool runs the job
         self.has_news = False
         self.next_excerpt_at = time.monotonic()
@@ -68,41 +74,53 @@ class Buffer:
         """Add the pending records that were handled. Prefer a formatter's message, which a handler may have redacted."""
         while self.pending:
             key = next(iter(self.pending))
-            record, prefix, message, trace, is_observed, _ = self.pending[key]
-            shown = None if is_observed else getattr(record, "message", None)
-            in_flight = shown is None and record.thread != threading.get_ident() and not has_ended
-            if in_flight and len(self.pending) < MAX_PENDING and abs(time.time() - record.created) < FILTER_SECONDS:
+            pending = self.pending[key]
+            record = pending.record
+            # A formatter sets `record.message`, so the attribute shows that a handler has written the record.
+            written_message = None if pending.is_observed else getattr(record, "message", None)
+            may_be_in_filters = written_message is None and record.thread != threading.get_ident() and not has_ended
+            if may_be_in_filters and len(self.pending) < MAX_PENDING and _age(record) < FILTER_SECONDS:
                 return
             self.pending.pop(key, None)
-            self.add(prefix + (shown if isinstance(shown, str) and isinstance(record.msg, str) else message) + trace)
+            message = pending.message
+            if isinstance(written_message, str) and isinstance(record.msg, str):  # structlog's `msg` is a dict.
+                message = written_message
+            self.add(pending.prefix + message + pending.trace)
 
     def add(self, text: str) -> None:
         """Append a record, and drop the oldest ones after the head that no longer fit."""
-        if cut := max(0, len(text) - MAX_RECORD):
+        if cut_characters := max(0, len(text) - MAX_RECORD):
             text = text[: MAX_RECORD // 2] + text[-MAX_RECORD // 2 :]
         self.has_news = True
-        self._total += len(text) + 1
-        if self._total <= MAX_HEAD:
-            self.head.append(_Record(text, cut))
+        self._total_size += len(text) + 1
+        if self._total_size <= MAX_HEAD:
+            self.head.append(_Record(text, cut_characters))
             return
-        self.tail.append(_Record(text, cut))
+        self.tail.append(_Record(text, cut_characters))
         self._tail_size += len(text) + 1
         while self._tail_size > MAX_TAIL and self.tail:
             self._tail_size -= len(self.tail.popleft().text) + 1
             self.cut += 1
 
 
+def _age(record: logging.LogRecord) -> float:
+    return abs(time.time() - record.created)
+
+
 def text_of(records: Iterable[_Record], scrub: Callable[[str], str], limit: int) -> str:
     """Return the records as masked text of at most `limit` characters that PostgreSQL can store."""
-    parts, half = [], MAX_RECORD // 2
-    for cut, group in groupby(records, lambda record: record.cut):
-        if cut:
-            parts += [_joined(scrub(text[:half]), cut, scrub(text[half:])) for text, _ in group]
-        else:  # Each call of `scrub` indexes the secrets again.
-            parts.append(scrub("\n".join(text for text, _ in group)))
-    text = storable("\n".join(parts))  # Masks and escapes can be longer than what they replace.
-    return text if len(text) <= limit else _joined(text[: limit // 2], len(text) - limit, text[-limit // 2 :])
+    parts = []
+    half = MAX_RECORD // 2
+    for cut_characters, group in groupby(records, lambda record: record.cut_characters):
+        if cut_characters:
+            parts += [_mark_cut(scrub(text[:half]), cut_characters, scrub(text[half:])) for text, _ in group]
+        else:  # Mask these together, because each call of `scrub` indexes the secrets again.
+            parts.append(scrub("\n".join(record.text for record in group)))
+    text = storable("\n".join(parts))
+    if len(text) > limit:  # Masks and escapes can be longer than what they replace.
+        return _mark_cut(text[: limit // 2], len(text) - limit, text[-limit // 2 :])
+    return text
 
 
-def _joined(start: str, cut: int, end: str) -> str:
-    return f"{start[:-CUT_MARGIN]} [{cut + 2 * CUT_MARGIN} characters cut] {end[CUT_MARGIN:]}"
+def _mark_cut(start: str, cut_characters: int, end: str) -> str:
+    return f"{start[:-CUT_MARGIN]} [{cut_characters + 2 * CUT_MARGIN} characters cut] {end[CUT_MARGIN:]}"

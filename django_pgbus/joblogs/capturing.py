@@ -4,6 +4,11 @@ Copy the records that a job logs into its buffer.
 This uses the record factory of `logging`. A handler on the root logger would miss loggers that do not propagate, and
 would turn off `logging.lastResort` and `basicConfig()`. If the logger has handlers, a record is formatted and copied
 only once one of them has accepted it.
+
+The project's filters and formatters may *redact* a record, and the job's log must not show more than they do. The *owners*
+of a record are the handlers, or else the logger, that report to `_accepted()` when it has passed their filters. A record is
+*withheld* if it went only to an *unobserved* handler, which may redact it unseen. The buffer keeps the first records
+(`head`) and the last (`tail`). An *excerpt* is their text with the job's sensitive arguments masked.
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ import traceback
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
@@ -44,16 +49,22 @@ _WITHHELD: Final = (
 )
 
 
+class _Precedence(NamedTuple):
+    """Ranks the texts that several owners have for one record. The highest is the most likely to be redacted."""
+
+    is_redacted_by_formatter: bool
+    is_copy_from_filter: bool
+
+
 @dataclass(eq=False, slots=True)
 class _Call:
     """A log call whose record is stored only if one of `owners` accepts it."""
 
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
-    original: int  # the id() of the record
+    original_record_id: int
     owners: Sequence[logging.Filterer]
     unobserved: str  # the handler under which the record counts as withheld until it is accepted, or ""
-    # Whether the stored text is a formatter's redaction, and whether it is from a filter's copy. None until it is accepted.
-    precedence: tuple[bool, bool] | None = None
+    precedence: _Precedence | None = None  # of the stored text; None until an owner accepts the record
 
 
 class _Thread(threading.local):
@@ -87,17 +98,24 @@ if hasattr(os, "register_at_fork"):
 
 def install() -> None:
     """Start capturing. The project's own record factory still creates the records."""
-    if (create := logging.getLogRecordFactory()) is _Process.factory:
+    previous_factory = logging.getLogRecordFactory()
+    if previous_factory is _Process.factory:
         return
 
     @shielded  # `LogRecord()` catches `Exception` in places.
     def factory(*args: Any, **kwargs: Any) -> logging.LogRecord:
-        record = create(*args, **kwargs)
-        # makeLogRecord() creates a record without a name. An earlier factory of ours may be inside `create`.
-        is_wanted = record.name and record.name not in _IGNORED_LOGGERS and factory is _Process.factory
-        if is_wanted and (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
-            if (owners := redaction.observe(record, _accepted)) is None:
-                _append(log, object(), _formatted(record))
+        record = previous_factory(*args, **kwargs)
+        # makeLogRecord() creates a record without a name.
+        if not record.name or record.name in _IGNORED_LOGGERS:
+            return record
+        if (
+            factory is not _Process.factory
+        ):  # A later factory of ours has called this one, and copies the record itself.
+            return record
+        if (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
+            owners = redaction.observe(record, _accepted)
+            if owners is None:  # The logger has neither handlers nor filters to wait for.
+                _append(log, key=object(), pending=_formatted(record))
             else:
                 _expect(log, record, owners)
         return record
@@ -110,7 +128,8 @@ def _expect(log: Buffer, record: logging.LogRecord, owners: Sequence[logging.Fil
     """Remember a log call until one of `owners` accepts its record."""
     if unobserved := redaction.unobserved(record, owners):
         with _Process.lock:
-            log.has_news |= not log.withheld[unobserved]
+            if not log.withheld[unobserved]:  # The excerpt's note names the handlers, but does not count their records.
+                log.has_news = True
             log.withheld[unobserved] += 1
     if owners:
         _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners, unobserved))
@@ -132,7 +151,7 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     if call is None or owner not in call.owners:
         return
     pending = _formatted(record, owner)
-    precedence = (pending.is_redacted, id(record) != call.original)
+    precedence = _Precedence(pending.is_redacted, id(record) != call.original_record_id)
     with _Process.lock:
         if call.precedence is None:
             call.precedence = precedence
@@ -158,30 +177,36 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
     try:
         if isinstance(record.msg, dict) and "event" in record.msg:  # structlog leaves these to its formatter.
             fields = dict(record.msg)
-            event, trace = fields.pop("event"), fields.pop("exception", None)
+            event = fields.pop("event")
+            trace = fields.pop("exception", None)
             text = " ".join([str(event), *(f"{name}={value!r}" for name, value in fields.items())])
             values = [event, *fields.values()]
         else:
-            text, trace = record.getMessage(), None
+            text = record.getMessage()
+            trace = None
             values = [text]
         if not trace and record.exc_info and record.exc_info[1] is not None:
             trace = "".join(traceback.format_exception(*record.exc_info)).rstrip()
-        rest = "".join(f"\n{part}" for part in (trace, record.stack_info) if part)
-        output = redaction.redacted(owner, record, [*values, trace, record.stack_info]) if owner else None
-        if output is not None:
-            text, rest = output, ""
-        when = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
-        prefix = f"{when}.{int(record.msecs):03}Z {record.levelname} {record.name}: "
-        return Pending(record, prefix, text, rest, is_observed=owner is not None, is_redacted=output is not None)
+        suffix = "".join(f"\n{part}" for part in (trace, record.stack_info) if part)
+        redacted_text = redaction.redacted(owner, record, [*values, trace, record.stack_info]) if owner else None
+        if redacted_text is not None:  # The formatter's output has as much of the traceback as may be shown.
+            text = redacted_text
+            suffix = ""
+        timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
+        prefix = f"{timestamp}.{int(record.msecs):03}Z {record.levelname} {record.name}: "
+        return Pending(
+            record, prefix, text, suffix, is_observed=owner is not None, is_redacted=redacted_text is not None
+        )
     except Exception as error:
         if type(error).__module__ in _INTERRUPTING:
             raise
         note = f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}."
-        return Pending(record, "", note, "", is_observed=owner is not None, is_redacted=True)
+        # The note counts as redacted, so that another handler's unredacted text cannot replace it.
+        return Pending(record, prefix="", message=note, trace="", is_observed=owner is not None, is_redacted=True)
 
 
 def latest(job: Delivery) -> Excerpt | None:
-    """Return the log of a running job if it has new records."""
+    """Return an excerpt for a running job, or None if it has no new records or its last excerpt is too recent."""
     log = log_of(job)
     if log is None or not log.has_news or time.monotonic() < log.next_excerpt_at:
         return None
@@ -198,16 +223,19 @@ def final(outcome: Outcome) -> Excerpt | None:
     if log is None or not (log.head or log.pending or log.relayed or log.withheld):
         return None
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
-    return None if went_well and not _is_kept(job, log) else _excerpt(job, log, has_ended=True)
+    if went_well and not _is_kept_after_success(job, log):
+        return None
+    return _excerpt(job, log, has_ended=True)
 
 
 def relay(job: Delivery, excerpt: Excerpt) -> None:
     """Take over the log that a child of the process pool has sent."""
     log = buffer_of(job)
-    log.relayed, log.has_news = excerpt, True
+    log.relayed = excerpt
+    log.has_news = True
 
 
-def _is_kept(job: Delivery, log: Buffer) -> bool:
+def _is_kept_after_success(job: Delivery, log: Buffer) -> bool:
     if log.relayed:
         return bool(log.relayed.is_kept)
     # A workflow snoozes to retry a failed step.
@@ -217,7 +245,10 @@ def _is_kept(job: Delivery, log: Buffer) -> bool:
 def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
     with _Process.lock:
         log.settle(has_ended=has_ended)
-        head, cut, tail, log.has_news = list(log.head), log.cut, list(log.tail), bool(log.pending)
+        head = list(log.head)
+        cut = log.cut
+        tail = list(log.tail)
+        log.has_news = bool(log.pending)
         handlers = sorted(name for name, count in log.withheld.items() if count > 0)
     if log.relayed:
         return log.relayed
@@ -226,7 +257,10 @@ def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
         return without_secrets(job, text)
 
     notes = [_WITHHELD.format(handlers=first_few(handlers))] if handlers else []
-    if not cut:
-        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "".join(notes), _is_kept(job, log))
-    end = "\n".join([text_of(tail, scrub, MAX_TAIL), *notes])
-    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, end, _is_kept(job, log))
+    if cut:
+        tail_text = "\n".join([text_of(tail, scrub, MAX_TAIL), *notes])
+        head_text = text_of(head, scrub, MAX_HEAD)
+    else:
+        head_text = text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL)
+        tail_text = "".join(notes)
+    return Excerpt(head_text, cut, tail_text, is_kept=_is_kept_after_success(job, log))

@@ -33,7 +33,8 @@ def run_command(command: str | BaseCommand, /, *args: Any, **options: Any) -> An
 
     If the command exits with code 0, this returns None. Any other exit code raises CommandError.
     """
-    stdout, stderr = _LoggedOutput(logging.INFO, descriptor=1), _LoggedOutput(logging.WARNING, descriptor=2)
+    stdout = _LoggedOutput(logging.INFO, descriptor=1)
+    stderr = _LoggedOutput(logging.WARNING, descriptor=2)
     defaults = {"stdout": stdout, "stderr": stderr, "no_color": not options.get("force_color")}
     try:
         return call_command(command, *args, **(defaults | options))
@@ -42,13 +43,19 @@ def run_command(command: str | BaseCommand, /, *args: Any, **options: Any) -> An
             raise
     except SystemExit as error:
         if error.code not in (0, None):
-            name = command if isinstance(command, str) else type(command).__module__.rpartition(".")[2]
-            code, reason = (error.code, ".") if isinstance(error.code, int) else (1, f": {error.code}")
-            raise CommandError(f"The command {name} exited with code {code}{reason}", returncode=code) from error
+            raise _exit_error(command, error.code) from error
     finally:
         stdout.write("\n")  # Log an unfinished last line.
         stderr.write("\n")
     return None
+
+
+def _exit_error(command: str | BaseCommand, code: object) -> CommandError:
+    name = command if isinstance(command, str) else type(command).__module__.rpartition(".")[2]
+    if isinstance(code, int):
+        return CommandError(f"The command {name} exited with code {code}.", returncode=code)
+    # Python treats any other argument of sys.exit() as a message, and exits with code 1.
+    return CommandError(f"The command {name} exited with code 1: {code}", returncode=1)
 
 
 class _LoggedOutput(io.TextIOBase):
@@ -61,7 +68,7 @@ class _LoggedOutput(io.TextIOBase):
         self._descriptor = descriptor
         self._level = level
         self._logger = logging.getLogger("django_pgbus.commands")
-        isolate(self._logger)
+        isolate(self._logger)  # An error in a log handler must not fail the command.
         self._job = threads.running_task_or_handler()
         self._unfinished = ""
         self._lock = InterruptSafeLock()  # A command may write from its threads or from a signal handler.

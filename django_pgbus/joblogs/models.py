@@ -13,10 +13,10 @@ class StoredLog(models.Model):
     delivery = models.IntegerField()
     attempt = models.IntegerField()
     head = models.TextField()
-    cut = models.BigIntegerField()
+    cut = models.BigIntegerField()  # the number of records left out between `head` and `tail`
     tail = models.TextField()
     updated_at = models.DateTimeField()
-    check_at = models.DateTimeField()
+    check_at = models.DateTimeField()  # when the sweep next checks whether the job still exists
 
     class Meta:
         db_table = "pgbus_job_logs"

@@ -3,6 +3,9 @@ Find out what the project's own log shows of a record.
 
 A filter may count records, so it must not run twice. An observer, which is a last filter that accepts everything, sees
 what the project's filters have let through. A handler that may drop or redact the record after that is not observed.
+
+An *owner* is a handler or a logger that has an observer. A job's log must not show what the project's own log hides, so a
+handler counts as harmless only if its methods come from a module that is known to change nothing.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.F
 
     Return None if the logger has neither handlers nor filters.
     """
-    if (logger := _logger_of(record)) is None:
+    if (logger := _logger_of(record)) is None:  # Its filters cannot be found, so the record is not stored.
         return ()
     owners: Sequence[logging.Filterer]
     if handlers := handlers_of(logger):
@@ -56,16 +59,17 @@ def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.F
     for owner in owners:
         if not _is_observed(owner):
             # Build a new list, because another thread may be iterating over the old one.
-            others = [log_filter for log_filter in owner.filters if not isinstance(log_filter, _Observer)]
+            own_filters = [log_filter for log_filter in owner.filters if not isinstance(log_filter, _Observer)]
             with suppress(AttributeError):  # If `filters` is read-only, this owner passes no record to `callback`.
-                owner.filters = [*others, _Observer(owner, callback)]
+                owner.filters = [*own_filters, _Observer(owner, callback)]
     return owners
 
 
 def unobserved(record: logging.LogRecord, owners: Sequence[logging.Filterer]) -> str:
     """Return the class name of a handler that may write the record out unobserved, or "". `owners` is from `observe()`."""
-    logger = _logger_of(record)
-    for handler in handlers_of(logger) if logger else ():
+    if (logger := _logger_of(record)) is None:
+        return ""
+    for handler in handlers_of(logger):
         if not (handler in owners and _is_observed(handler)) and _may_write(handler, record.levelno):
             return type(handler).__name__
     return ""
@@ -104,6 +108,7 @@ def redacted(owner: logging.Filterer, record: logging.LogRecord, values: Iterabl
 def _shows(output: str, value: object) -> bool:
     if value is None or isinstance(value, bool) or (text := str(value)) in output:
         return True
+    # A JSON formatter escapes the text, which is no redaction.
     return any(json.dumps(text, ensure_ascii=escapes)[1:-1] in output for escapes in (True, False))
 
 
@@ -118,20 +123,17 @@ def _writes_what_it_accepts(handler: logging.Handler, level: int) -> bool:
         if not (_has_standard(handler, "prepare", "enqueue") and _has_standard(listener, "prepare", "handle")):
             return False
         targets = [
-            target_handler
-            for target_handler in listener.handlers
-            if level >= target_handler.level or not listener.respect_handler_level
+            target for target in listener.handlers if level >= target.level or not listener.respect_handler_level
         ]
     elif isinstance(handler, BufferingHandler):
-        target = getattr(handler, "target", None)  # Only a MemoryHandler has one.
-        targets = [target] if target and _has_standard(handler, "flush") else []
+        flush_target = getattr(handler, "target", None)  # Only a MemoryHandler has one.
+        targets = [flush_target] if flush_target and _has_standard(handler, "flush") else []
     else:
         return True
-    # These handlers get the record later or in another thread, where no observer can tell its job.
-    return bool(targets) and all(
-        _changes_nothing(target_handler) and _writes_what_it_accepts(target_handler, level)
-        for target_handler in targets
-    )
+    # The targets get the record later or in another thread, where no observer can tell its job.
+    if not targets:
+        return False
+    return all(_changes_nothing(target) and _writes_what_it_accepts(target, level) for target in targets)
 
 
 def _changes_nothing(handler: logging.Handler) -> bool:

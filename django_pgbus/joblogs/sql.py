@@ -1,4 +1,9 @@
-"""The SQL that stores, reads and purges the logs of jobs."""
+"""
+The SQL that stores, reads and purges the logs of jobs.
+
+Each run has one row, with the first records in `head`, the last in `tail`, and the number of those between them in `cut`.
+`check_at` is when the purge next looks for the job.
+"""
 
 from django_pgbus.postgres.statement import Statement
 
@@ -30,6 +35,7 @@ MAKE_ROOM = Statement(
         SELECT run.id, log.delivery
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(latest)s::int[]) AS run (id, delivery, latest)
         CROSS JOIN LATERAL (
+            -- `place` numbers the job's other runs from the newest. The given run comes last.
             SELECT delivery, min(delivery) OVER () AS earliest,
                    row_number() OVER (ORDER BY delivery = run.delivery, delivery DESC) AS place
             FROM pgbus_job_logs
@@ -55,6 +61,7 @@ STORE = Statement(
 )
 
 # Deletes the due logs whose jobs are gone, whichever release deleted them, and postpones the check of the others.
+# `after` is the `reached` of the previous batch, and the subquery hides the limit from the planner; see `next_batch()`.
 PURGE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (

@@ -3,6 +3,8 @@ Store the logs of this process's jobs.
 
 The completer stores a log before the job's outcome, and periodically during a long run. It has its own connection, so a
 job's rollback keeps the log. A child of the process pool sends its masked log to the worker process.
+
+A run collects its records in a *buffer*. An *excerpt* is the masked text of that buffer, ready to be stored.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
-PART: Final = "storing of logs"
+PART: Final = "storing of logs"  # names this work in the `loop_failed` signal
 LIVE_AFTER_SECONDS: Final = 3.0  # how long a job runs before its log is first stored
 INTERVAL_SECONDS: Final = 1.0
 MAX_LIVE_LOGS: Final = 50  # per interval, so that outcomes do not wait long
@@ -38,32 +40,36 @@ class LogWriter:
     """Stores logs on the connection that stores outcomes, so that a job's rollback does not undo them."""
 
     def __init__(self) -> None:
-        self._due = self._quiet_until = 0.0
+        self._next_write_at = 0.0
+        self._quiet_until = 0.0
 
     def write_if_due(self, held: HeldDeliveries) -> float:
         """Store the new lines of long-running jobs if it is time, and return the seconds until the next write."""
         now = time.monotonic()
-        if now >= self._due:
-            self._due, long_ago = now + INTERVAL_SECONDS, now - LIVE_AFTER_SECONDS
+        if now >= self._next_write_at:
+            self._next_write_at = now + INTERVAL_SECONDS
+            latest_start = now - LIVE_AFTER_SECONDS
             jobs = [
                 job
                 for job in held.all()
-                if log_of(job) is not None and buffer_of(job).has_news and job.started_at <= long_ago
+                if log_of(job) is not None and buffer_of(job).has_news and job.started_at <= latest_start
             ]
-            jobs.sort(key=lambda job: buffer_of(job).next_excerpt_at)
+            jobs.sort(key=lambda job: buffer_of(job).next_excerpt_at)  # Those that have waited longest go first.
             self._write((job, log) for job in jobs[:MAX_LIVE_LOGS] if (log := capturing.latest(job)))
-        return self._due - now
+        return self._next_write_at - now
 
     def write_ended(self, outcomes: Iterable[Outcome]) -> None:
         """Store the logs that these runs keep, and delete those that were stored only while they ran."""
-        logged = [outcome for outcome in outcomes if RunLog in outcome.delivery.states]
-        self._write((outcome.delivery, capturing.final(outcome)) for outcome in logged)
+        outcomes_with_log = [outcome for outcome in outcomes if RunLog in outcome.delivery.states]
+        self._write((outcome.delivery, capturing.final(outcome)) for outcome in outcomes_with_log)
 
     def _write(self, logs: Iterable[tuple[Delivery, Excerpt | None]]) -> None:
         """Re-raise a lost connection, and only report any other error."""
         changes = {}
         try:
-            if changes := {job: log for job, log in logs if log or buffer_of(job).is_stored}:
+            # A run without an excerpt needs a statement only if an earlier excerpt must be deleted.
+            changes = {job: log for job, log in logs if log or buffer_of(job).is_stored}
+            if changes:
                 write(changes)
         except Exception as error:
             for job in changes:  # A job that hangs logs nothing more that would cause another try.
@@ -77,7 +83,7 @@ class LogWriter:
 
 def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
     """Replace the stored log of each run, or delete it for None. Locks: job_logs."""
-    kept = {job: log for job, log in logs.items() if log}
+    excerpts = {job: log for job, log in logs.items() if log}
     # Inside a test's transaction, leave `lock_timeout` unchanged.
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
     with transaction.atomic(using=database()), bounded():
@@ -85,16 +91,17 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
         sql.MAKE_ROOM.count(
             ids=numbers([job.id for job in logs]),
             deliveries=numbers([job.delivery for job in logs]),
+            # A new excerpt and the job's first run each take one of the MAX_RUNS places.
             latest=numbers([MAX_RUNS - 2 if log else MAX_RUNS for log in logs.values()]),
         )
-        if kept:
+        if excerpts:
             sql.STORE.count(
-                ids=numbers([job.id for job in kept]),
-                deliveries=numbers([job.delivery for job in kept]),
-                attempts=numbers([job.attempts for job in kept]),
-                heads=texts([log.head for log in kept.values()]),
-                cuts=numbers([log.cut for log in kept.values()]),
-                tails=texts([log.tail for log in kept.values()]),
+                ids=numbers([job.id for job in excerpts]),
+                deliveries=numbers([job.delivery for job in excerpts]),
+                attempts=numbers([job.attempts for job in excerpts]),
+                heads=texts([excerpt.head for excerpt in excerpts.values()]),
+                cuts=numbers([excerpt.cut for excerpt in excerpts.values()]),
+                tails=texts([excerpt.tail for excerpt in excerpts.values()]),
             )
-        for job in kept:  # Before the commit, whose reply may be lost.
+        for job in excerpts:  # Before the commit, whose reply may be lost.
             buffer_of(job).is_stored = True

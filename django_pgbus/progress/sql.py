@@ -1,4 +1,8 @@
-"""The SQL that stores, reads and purges the progress of jobs."""
+"""
+The SQL that stores, reads and purges the progress of jobs.
+
+A job has one row, with the `delivery` of the run that reported it. `check_at` is when the purge next looks for the job.
+"""
 
 from django_pgbus.postgres.statement import Statement
 from django_pgbus.queues.fragments import same_claim
@@ -6,6 +10,7 @@ from django_pgbus.queues.fragments import same_claim
 # Stores progress reports, but only from runs that still hold their job. A transactional job is archived before its last
 # report is stored, so reports from the run that archived a job are accepted too. The job's row is not locked, so a newer
 # run can report between the check and the write. The condition of the update keeps that newer report.
+# `OFFSET 0` makes PostgreSQL look up each job by its id, instead of reading the whole table.
 STORE = Statement(
     sql=f"""
     INSERT INTO pgbus_progress AS progress (job_id, delivery, done, total, message, updated_at, check_at)
@@ -56,6 +61,7 @@ READ = Statement(
 
 # Cleans up the progress rows that are due for a check. Deletes those that READ can no longer return, and postpones the
 # check of the others by a day, so that long-lived jobs such as dead letters cannot fill every batch.
+# `after` is the `reached` of the previous batch, and the subquery hides the limit from the planner; see `next_batch()`.
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (
