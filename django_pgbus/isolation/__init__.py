@@ -5,7 +5,7 @@ Keep what one job starts or changes from affecting the next job, and likewise fo
 between jobs.
 
     cleanup.py           resets a thread and its database connections after each job
-    interception.py      notices the subprocesses, threads and statements that a job starts
+    interception.py      notices the programs, threads and statements that a job starts
     helper_threads.py    closes the connections of the other threads that worked for a job
     kept_sessions.py     keeps a clean database session open for the thread's next job
     event_loop.py        the event loop that async jobs share

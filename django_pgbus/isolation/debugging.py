@@ -13,8 +13,8 @@ TERMINAL_DEBUGGERS: Final = frozenset({"", "pdb.set_trace", "ipdb.set_trace", "p
 
 def explain_breakpoints() -> None:
     """Make `breakpoint()` print a hint and continue. The debugger would read end-of-file and fail the job."""
-    is_default = sys.breakpointhook is sys.__breakpointhook__  # An IDE may have set its own hook.
-    if is_default and os.environ.get("PYTHONBREAKPOINT", "") in TERMINAL_DEBUGGERS:
+    has_default_hook = sys.breakpointhook is sys.__breakpointhook__  # An IDE may have set its own.
+    if has_default_hook and os.environ.get("PYTHONBREAKPOINT", "") in TERMINAL_DEBUGGERS:
         sys.breakpointhook = _on_breakpoint
 
 

@@ -33,7 +33,7 @@ class EventLoopThread:
         self._stopped = False
 
     def start(self) -> asyncio.AbstractEventLoop:
-        """Return the event loop, and start it if necessary. Raise if it cannot start or has died."""
+        """Return the one loop, however often this is called. Raise if it cannot start or has died."""
         with self._lock:
             if self.health.is_dead:
                 raise RuntimeError("The event loop has failed, so this worker process is exiting.")
@@ -48,11 +48,11 @@ class EventLoopThread:
             return self.loop
 
     def _start_new_loop(self) -> asyncio.AbstractEventLoop:
-        interception.install()  # Notice the subprocesses, threads and statements that jobs start.
+        interception.install()
         loop = asyncio.new_event_loop()
         try:
             thread_calls.track(loop)  # A job must be able to wait for the calls that its coroutine makes in threads.
-            # If an exception ends the thread, `health.run()` records that, and the worker process exits.
+            # If an exception ends the thread, the worker process must exit.
             run = partial(self.health.run, self._run_event_loop, loop)
             thread = threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True)
             outside_job(thread.start)  # A job may be the first to need the loop, but the thread must outlive that job.
@@ -75,7 +75,7 @@ class EventLoopThread:
             except (SystemExit, KeyboardInterrupt) as error:
                 report_error("event loop of the async jobs", error)
                 with contextlib.suppress(Exception):
-                    # Clean up database connections, which a receiver of the error signal may have opened in this thread.
+                    # A receiver of the error signal may have opened database connections in this thread.
                     reset_thread(idle=True)
 
     def stop(self) -> None:
@@ -94,7 +94,6 @@ class EventLoopThread:
         loop = self.start()
         this_thread = _WaitingThread()
         outcome: Future[None] = Future()
-        # `store_outcome(outcome, function)` calls the function, and puts its result or exception into the future.
         call_here = sync_to_async(awaiting.store_outcome, thread_sensitive=False, executor=cast(Any, this_thread))
 
         # Have the loop send the call to this thread, and run it when it arrives. An empty context keeps asgiref from
@@ -115,9 +114,8 @@ class _WaitingThread(Executor):
         self._calls: SimpleQueue[Callable[[], None]] = SimpleQueue()
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        """Pass the call to the waiting thread. It cannot be cancelled."""
         future: Future[Any] = Future()
-        future.set_running_or_notify_cancel()
+        future.set_running_or_notify_cancel()  # From here on, the call cannot be cancelled.
         self._calls.put(partial(awaiting.store_outcome, future, partial(fn, *args, **kwargs)))
         return future
 

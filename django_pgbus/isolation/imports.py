@@ -1,4 +1,4 @@
-"""Call a function once the project has imported an optional library, which a task may do inside its own body."""
+"""Run a function once the project has imported an optional library, which a task may do inside its own body."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ PING_TIMEOUT_SECONDS: Final = 1.0
 
 class _KeptSession(NamedTuple):
     session: Any  # a psycopg connection with a `pgbus_state`
-    until: float  # the monotonic time at which the session is closed if no job has used it
+    expires_at: float  # a monotonic time
 
 
 _kept: Final[dict[Any, _KeptSession]] = {}  # by Django connection
@@ -61,9 +61,9 @@ def keeping(seconds: float) -> Iterator[None]:
 
 
 def close_all() -> None:
-    """Close every kept session. Any thread may call this."""
+    """Any thread may call this. A session that a job is using is not kept, and so stays open."""
     for connection in _kept.copy():
-        _close(connection)
+        _close_kept_session(connection)
 
 
 def keep(connection: Any) -> bool:
@@ -73,10 +73,9 @@ def keep(connection: Any) -> bool:
     The caller must have checked that the session is unchanged and outside a transaction.
     """
     session = connection.connection
-    idle_timeout = timeout()  # 0 if IDLE_CONNECTION_TIMEOUT is 0 or no worker is running, and then nothing is kept
-    max_age = connection.settings_dict["CONN_MAX_AGE"]
-    is_persistent = max_age is None  # Django itself keeps such a session for ever.
-    if not idle_timeout or is_persistent or connection.errors_occurred:
+    idle_timeout = timeout()
+    max_age = connection.settings_dict["CONN_MAX_AGE"]  # With None, Django itself keeps the session for ever.
+    if not idle_timeout or max_age is None or connection.errors_occurred:
         return False
 
     state = state_of(session)
@@ -90,22 +89,20 @@ def keep(connection: Any) -> bool:
 
     # A positive CONN_MAX_AGE has fixed the session's end already, in Django's `close_at`.
     now = time.monotonic()
-    until = connection.close_at if max_age else now + idle_timeout
-    if until is None or until <= now:
+    expires_at = connection.close_at if max_age else now + idle_timeout
+    if expires_at is None or expires_at <= now:
         return False
 
     connection.connection = None
-    _kept[connection] = _KeptSession(session, until)
+    _kept[connection] = _KeptSession(session, expires_at)
     if not _timeouts:  # The worker has stopped meanwhile, and would not close this session.
-        _close(connection)
+        _close_kept_session(connection)
     return True
 
 
 def is_for_one_job(connection: Any) -> bool:
     """Return whether a job has opened this connection, and the project's settings forbid passing it to another job."""
-    # Only the combination of IDLE_CONNECTION_TIMEOUT = 0 and CONN_MAX_AGE = 0 asks for a new session in every job.
-    may_outlive_job = get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0
-    if may_outlive_job:
+    if get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0:
         return False
 
     session = connection.connection
@@ -144,8 +141,7 @@ def close_outdated() -> None:
             continue
 
         settings = connection.settings_dict
-        request_would_reuse_session = settings["CONN_MAX_AGE"] != 0 or settings["OPTIONS"].get("pool")
-        if request_would_reuse_session:
+        if settings["CONN_MAX_AGE"] != 0 or settings["OPTIONS"].get("pool"):  # A request would reuse the session too.
             continue
 
         # `state.settings` are those with which the session was opened. Closing it in a transaction would lose work.
@@ -154,11 +150,11 @@ def close_outdated() -> None:
 
 
 def close_expired() -> None:
-    """Close the sessions whose time is up. Any thread may call this."""
+    """Any thread may call this, and one must do so regularly inside `keeping()`."""
     now = time.monotonic()
     for connection, kept in _kept.copy().items():
-        if kept.until <= now:
-            _close(connection)
+        if kept.expires_at <= now:
+            _close_kept_session(connection)
 
 
 def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
@@ -188,11 +184,11 @@ def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
-    """Make Django's `close()` close a kept session."""
+    """Wrap Django's `close()`, which cannot see a kept session because that is detached from the connection."""
 
     @wraps(close)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
-        _close(connection)  # Django cannot see a kept session, because it is detached from the connection.
+        _close_kept_session(connection)
         keep_out_of_pool(connection.connection)  # A session that a job has changed must not return to Django's pool.
         return close(connection, *args, **kwargs)
 
@@ -209,11 +205,10 @@ def _reuse(connection: Any) -> bool:
     state = session.pgbus_state
     now = time.monotonic()
     # After a failover, a session to the old server still looks open, and only a round trip shows that it is dead.
-    # So ping with CONN_HEALTH_CHECKS, and also if some time has passed since a job last took the session into use.
     needs_ping = connection.health_check_enabled or now - state.taken_at > PING_AFTER_SECONDS
     try:
         is_reusable = (
-            now < kept.until
+            now < kept.expires_at
             and state.settings == settings_of(connection)  # The alias may now point at another database or role.
             and not is_closed(session)
             and (not needs_ping or ping(session, PING_TIMEOUT_SECONDS))
@@ -231,14 +226,13 @@ def _reuse(connection: Any) -> bool:
     return connection.connection is session
 
 
-def _close(connection: Any) -> None:
-    """Close the session that is kept for a connection, unless another thread has taken it first."""
-    if (kept := _kept.pop(connection, None)) is not None:
+def _close_kept_session(connection: Any) -> None:
+    if (kept := _kept.pop(connection, None)) is not None:  # Another thread may have taken it first.
         kept.session.close()
 
 
-def forget_in_child() -> None:
-    """Keep a forked process from using its parent's sessions. psycopg does not close them from another process."""
+def forget_after_fork() -> None:
+    """Keep a forked process from using the sessions that it has inherited. psycopg does not close them from there."""
     _timeouts.clear()
     _kept.clear()
 
@@ -248,7 +242,7 @@ def forget_in_child() -> None:
 
 def is_closed(session: psycopg.Connection[Any]) -> bool:
     """Return whether either side has closed the session. An idle socket becomes readable when the server closes it."""
-    return bool(session.closed) or _is_readable(session, 0)
+    return bool(session.closed) or _is_readable(session, seconds=0)
 
 
 def ping(session: psycopg.Connection[Any], seconds: float) -> bool:

@@ -1,8 +1,9 @@
 """
 Record that a thread which the worker needs has died or cannot start.
 
-The main thread of the worker process reads these records. While one shows trouble, the readiness probe fails. The process
-exits, so that the supervisor replaces it, if a thread has died or has been unable to start for `START_PATIENCE_SECONDS`.
+The main thread of the worker process reads these records. While one shows trouble, the health check for readiness fails.
+The process exits, so that the supervisor replaces it, if a thread has died or has been unable to start for
+`START_PATIENCE_SECONDS`.
 """
 
 from __future__ import annotations
@@ -28,23 +29,23 @@ class ThreadHealth:
         self._part = part
         self._start = start
         self._fatal_error: BaseException | None = None
-        self._start_error: tuple[float, Exception] | None = None  # the first in a row, with its monotonic time
-        self._refused_until = 0.0  # the monotonic time until which the worker's status shows a failed start
+        self._first_start_error: tuple[float, Exception] | None = None  # with its monotonic time
+        self._show_refusal_until = 0.0  # a monotonic time
 
     def run(self, target: Callable[..., None], *args: Any) -> None:
-        """Call the thread's main function, and record any exception that ends it."""
+        """Serve as the thread's target, so that an exception from `target` makes the process exit."""
         try:
             target(*args)
         except BaseException as error:
             self.died(error)
 
     def died(self, error: BaseException) -> None:
-        """Record and report that the thread is gone for good."""
+        """Report the error, and make the process exit."""
         try:
             report_error(self._part, error)  # This comes first, because the process may exit at once.
         finally:
             self._fatal_error = error
-            self.on_trouble()  # This wakes the main thread, which ends the process.
+            self.on_trouble()
 
     def start_failed(self, error: Exception, *, is_needed: bool = True) -> None:
         """
@@ -52,47 +53,46 @@ class ThreadHealth:
 
         `is_needed` is False if the pool has other threads and so can go on. The failure then only shows in the status.
         """
-        # For this long, `is_refused` is true and the worker's status shows the failure.
-        self._refused_until = time.monotonic() + shortages.SHOW_SECONDS
+        self._show_refusal_until = time.monotonic() + shortages.SHOW_SECONDS
 
         # Keep the first error in a row, because its time decides when the process gives up.
-        if is_needed and self._start_error is None:
-            self._start_error = time.monotonic(), error
-            self.on_trouble()  # This wakes the main thread.
+        if is_needed and self._first_start_error is None:
+            self._first_start_error = time.monotonic(), error
+            self.on_trouble()
 
     def started(self) -> None:
-        """Record that the thread has started."""
-        self._start_error = None
-        self._refused_until = 0.0
+        """Forget earlier failures to start, so that the worker is ready again."""
+        self._first_start_error = None
+        self._show_refusal_until = 0.0
 
     def retry_start(self) -> None:
         """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
-        if self._start_error is not None:
+        if self._first_start_error is not None:
             with contextlib.suppress(Exception):  # `start` records its own failure.
                 self._start()
 
     @property
     def is_dead(self) -> bool:
-        """Return whether the thread is gone for good."""
+        """Once True, this stays True: only a new process gets a new thread."""
         return self._fatal_error is not None
 
     @property
     def is_refused(self) -> bool:
-        """Return whether the latest start has failed, and was recent."""
-        return time.monotonic() < self._refused_until
+        """Return whether the worker's status should show that the latest start has failed."""
+        return time.monotonic() < self._show_refusal_until
 
     def trouble(self) -> str | None:
-        """Return why the worker is not ready, or None. The probe is public, so this omits the error's message."""
+        """Return why the worker is not ready, or None. The health check is public, so this omits the error's message."""
         if self.is_dead:
             return f"the {self._part} failed"
-        return f"the {self._part} could not start" if self._start_error else None
+        return f"the {self._part} could not start" if self._first_start_error else None
 
     def reason_to_exit(self) -> str | None:
-        """Return why the process must be replaced, or None."""
+        """Return a text for the log once only a new process can help, or else None."""
         if self._fatal_error is not None:
             return f"the {self._part} failed with {self._fatal_error!r}"
 
-        start_error = self._start_error  # Read it once, because another thread may clear it.
+        start_error = self._first_start_error  # Read it once, because another thread may clear it.
         if start_error is not None:
             failing_since, error = start_error
             if time.monotonic() - failing_since >= START_PATIENCE_SECONDS:
