@@ -18,7 +18,6 @@ from django_pgbus.tasks.middleware import TenantAware, installed
 from django_pgbus.tasks.rules import count_problem
 from django_pgbus.uniqueness.lookup import is_visible
 
-# The highest `limit` that `jobs()` accepts. It also bounds the search for a tenant's jobs; see `_tenant_params()`.
 MAX_JOBS: Final = 10_000
 
 

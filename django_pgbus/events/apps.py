@@ -12,7 +12,7 @@ from django_pgbus.events.models import Subscription, Unbinding
 
 
 def ready() -> None:
-    """Connect the receiver for fixtures."""
+    """Let `loaddata` load a dump that contains subscriptions, although `migrate` has already stored them."""
     pre_save.connect(_replace_subscription, sender=Subscription, dispatch_uid="pgbus.fixtures")
 
 
@@ -48,5 +48,5 @@ def delete_declarations(using: str) -> None:
 def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
     """Before a fixture's event subscription is saved, delete any copy that `migrate` created under another id."""
     if raw:
-        same = Subscription.objects.using(using).filter(handler=instance.handler, pattern=instance.pattern)
-        same.exclude(pk=instance.pk).delete()
+        duplicates = Subscription.objects.using(using).filter(handler=instance.handler, pattern=instance.pattern)
+        duplicates.exclude(pk=instance.pk).delete()

@@ -24,7 +24,7 @@ def check_names() -> Iterator[CheckMessage]:
 
 
 def check_idempotency_ttl() -> Iterator[CheckMessage]:
-    """Yield a warning if IDEMPOTENCY_TTL seems to be given in days."""
+    """Catch a setting such as `IDEMPOTENCY_TTL = 7`, which is read as seconds but probably means days."""
     number = (getattr(settings, "PGBUS", None) or {}).get("IDEMPOTENCY_TTL")
     if looks_like_days(number):
         yield Warning(

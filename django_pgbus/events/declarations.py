@@ -1,4 +1,8 @@
-"""What a release declares about its event handlers. See `releases/`."""
+"""
+What a release declares about its event handlers. See `releases/`.
+
+A handler's *terms* are the options that a release stores for it. Its name is its `name=`, or else its dotted path.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ _imported_for_lookup: Final[dict[str, Handler]] = {}
 
 
 def terms_of(handler: Handler) -> Terms:
-    """Return a handler's *terms*: the options that a release stores. `path` identifies it if its `name` changes."""
+    """Return what to store. The path is included, because it identifies the handler if its `name` changes."""
     return {
         "patterns": sorted(handler.patterns),
         "queue": handler.queue,
@@ -31,7 +35,7 @@ def terms_of(handler: Handler) -> Terms:
 
 
 def covers(terms: Terms, topic: str) -> bool:
-    """Return whether a handler with these terms subscribes to the topic."""
+    """Return whether a release's version of a handler can take a job of this topic."""
     return any(matches(pattern, topic) for pattern in terms["patterns"])
 
 
@@ -46,12 +50,7 @@ def is_ours(path: str) -> bool:
 
 
 def _declared() -> dict[str, Declaration]:
-    """
-    Return the handlers that this process's code declares, by name.
-
-    Leave out those that were imported only because `_resolve()` looked for another release's handler. Their module may
-    be a stale file from before a rollback, so they must not count as part of this release.
-    """
+    """Return the handlers that belong to this process's release, by name."""
     return {
         handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
         for handler in list(handlers.values())
@@ -71,8 +70,8 @@ def _import_for_lookup(path: str) -> Handler | None:
 
 def _resolve(name: str, declaration: Declaration | None) -> str | None:
     """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
-    at_path = _import_for_lookup(path_of(name, declaration))
-    handler = handler_named(name) or at_path
+    handler_at_path = _import_for_lookup(path_of(name, declaration))
+    handler = handler_named(name) or handler_at_path
     if handler is None:
         return None
     if handler.stored_name != name:
@@ -82,12 +81,16 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
     return handler.stored_name
 
 
-def _stored() -> set[str]:
-    """Return the names of the handlers that have a subscription in the database."""
+def _subscribed_names() -> set[str]:
     return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
 
 
 HANDLERS: Final = Kind(
-    name="handler", declared=_declared, resolve=_resolve, stored=_stored, handles=covers, allows_late_alias=True
+    name="handler",
+    declared=_declared,
+    resolve=_resolve,
+    stored=_subscribed_names,
+    handles=covers,
+    allows_late_alias=True,
 )
 KINDS: Final = (HANDLERS,)

@@ -14,15 +14,14 @@ def check() -> Findings:
     """Check that every event handler that is subscribed in the database exists in this code, and under one name only."""
     paths = {row.handler for row in subscriptions.stored()}
     first_names = names.first_names(known.view(fresh=True)) if paths else {}
-    unknown = subscriptions.unknown(paths)
-    # Group the subscribed paths by the name that their handler had before any rename.
-    paths_by_handler = defaultdict(list)
+    unknown_paths = subscriptions.unknown(paths)
+    paths_by_first_name = defaultdict(list)
     for path in sorted(paths):
         handler = handler_at(path)
         name = handler.stored_name if handler else path
-        paths_by_handler[first_names.get(name, name)].append(path)
-    duplicated = [aliases for aliases in paths_by_handler.values() if len(aliases) > 1]
-    for aliases in duplicated:
+        paths_by_first_name[first_names.get(name, name)].append(path)
+    duplicate_groups = [aliases for aliases in paths_by_first_name.values() if len(aliases) > 1]
+    for aliases in duplicate_groups:
         yield Finding(
             Grade.WARN,
             "events",
@@ -30,7 +29,7 @@ def check() -> Findings:
             "Run manage.py migrate, or start a worker. If it happens again, stop the workers of pgbus 0.3.0.",
             aliases[0],
         )
-    for path in unknown:
+    for path in unknown_paths:
         yield Finding(
             Grade.WARN,
             "events",
@@ -38,5 +37,5 @@ def check() -> Findings:
             f"If no other service or running release defines it: manage.py pgbus_subscriptions --unbind {path}",
             path,
         )
-    if not unknown and not duplicated:
+    if not unknown_paths and not duplicate_groups:
         yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")

@@ -16,8 +16,8 @@ from uuid import UUID
 def new_id() -> UUID:
     """Return a time-ordered UUID (version 7, RFC 9562), so that consecutive ids are close together in an index."""
     # The standard library has uuid7() from Python 3.14 on. For older versions, the UUID is built by hand below.
-    if (make := getattr(uuid, "uuid7", None)) is not None:
-        return make()  # type: ignore[no-any-return]
+    if (uuid7 := getattr(uuid, "uuid7", None)) is not None:
+        return uuid7()  # type: ignore[no-any-return]
     milliseconds = (time.time_ns() // 1_000_000) & 0xFFFF_FFFF_FFFF
     value = (milliseconds << 80) | int.from_bytes(os.urandom(10))  # 48 bits of time, then 80 random bits
     value = (value & ~(0xF << 76)) | (7 << 76)  # Set the version.
@@ -55,5 +55,5 @@ class Event:
         return str(self.headers.get(CORRELATION) or self.id)
 
 
-# The event that is being handled in the current context, if any.
+# A worker sets this while a handler runs, so that `publish()` can link a new event to the one that is being handled.
 current: ContextVar[Event | None] = ContextVar("pgbus_current_event", default=None)

@@ -74,7 +74,7 @@ class Handler:
 
     @property
     def is_async(self) -> bool:
-        """Return whether the handler is a coroutine function."""
+        """Return whether the function, or the class's `handle` method, is declared with `async def`."""
         return inspect.iscoroutinefunction(_handler_function(self.target))
 
 
@@ -117,10 +117,9 @@ def subscribe(
         raise InvalidHandler('subscribe() needs at least one topic pattern, as in @subscribe("orders.#").')
     if callable(patterns[0]):
         raise InvalidHandler('subscribe() needs parentheses and a pattern: @subscribe("orders.#").')
-    unique_patterns = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
+    distinct_patterns = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
 
     def declare(target: F) -> F:
-        """Validate the function or class and the options, add it to `handlers`, and return it unchanged."""
         path = _checked_path(target)
         function = _handler_function(target)
         try:
@@ -138,7 +137,7 @@ def subscribe(
         handler = Handler(
             path=path,
             target=target,
-            patterns=unique_patterns,
+            patterns=distinct_patterns,
             queue=event_queue(queue_name),
             priority=_checked_priority(priority),
             idempotent=_checked_flag("idempotent", idempotent),
@@ -158,16 +157,16 @@ def subscribe(
 def _check_not_declared(handler: Handler) -> None:
     """Raise InvalidHandler if the handler is already subscribed, or if another one has its name."""
     path = handler.path
-    if (earlier := handlers.get(path)) is not None:
+    if (earlier_handler := handlers.get(path)) is not None:
         # With two stacked `@subscribe` decorators, the new target is the earlier one or wraps it. A reloaded module
         # declares a different function at the same path, which is allowed.
-        unwrapped = inspect.unwrap(handler.target, stop=lambda inner: inner is earlier.target)
-        if unwrapped is earlier.target:
+        unwrapped = inspect.unwrap(handler.target, stop=lambda inner: inner is earlier_handler.target)
+        if unwrapped is earlier_handler.target:
             raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
-    other = handler_named(handler.stored_name)
-    if other is not None and other.path != path:
+    namesake = handler_named(handler.stored_name)
+    if namesake is not None and namesake.path != path:
         raise InvalidHandler(
-            f"Two handlers have the name {handler.stored_name!r}: {other.path} and {path}. Give each a different name."
+            f"Two handlers have the name {handler.stored_name!r}: {namesake.path} and {path}. Give each a different name."
         )
 
 
@@ -189,13 +188,13 @@ def as_callable(target: Any) -> Callable[..., Any]:
 def event_queue(name: object) -> str:
     """Return the stored name of an event queue, with its "@" prefix. Raise InvalidHandler if the name is not valid."""
     try:
-        plain = name.removeprefix(EVENT_QUEUE) if isinstance(name, str) else name
-        return check_name(f"{EVENT_QUEUE}{check_name(plain)}")
+        bare_name = name.removeprefix(EVENT_QUEUE) if isinstance(name, str) else name
+        return check_name(f"{EVENT_QUEUE}{check_name(bare_name)}")
     except InvalidQueue as error:
         raise InvalidHandler(str(error)) from None
 
 
-def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
+def find_handler(name_or_path: str) -> tuple[Handler, Callable[..., Any]]:
     """
     Return the handler with this name or dotted path, and the function to call with the event.
 
@@ -203,26 +202,26 @@ def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
     The path may also be an alias that was left behind after a rename, such as `audit = audit_orders`. Raise ImportError if
     the path does not lead to a handler.
     """
-    if (named := handler_named(path)) is None:
+    if (named_handler := handler_named(name_or_path)) is None:
         try:
-            return _find_by_path(path)
+            return _find_by_path(name_or_path)
         except ImportError:
-            autodiscover(send_signal=False)  # `path` may be a `name=` from a module that is not imported yet.
-            if (named := handler_named(path)) is None:
+            autodiscover(send_signal=False)  # `name_or_path` may be a `name=` from a module that is not imported yet.
+            if (named_handler := handler_named(name_or_path)) is None:
                 raise
-    return _find_by_path(named.path)
+    return _find_by_path(named_handler.path)
 
 
 def _find_by_path(path: str) -> tuple[Handler, Callable[..., Any]]:
     """Import the handler at a dotted path, and return it with the function to call. Raise ImportError if there is none."""
-    found = imported(path, "handler")
-    handler = handlers.get(path) or handler_for_target(found)
-    if handler is None or not callable(found):
+    target = imported(path, "handler")
+    handler = handlers.get(path) or handler_for_target(target)
+    if handler is None or not callable(target):
         raise ImportError(
-            f"The handler {path} cannot be run: the {type(found).__name__} at that path is not subscribed to any topic. "
+            f"The handler {path} cannot be run: the {type(target).__name__} at that path is not subscribed to any topic. "
             'Was its @subscribe("...") decorator removed?'
         )
-    return handler, as_callable(found)
+    return handler, as_callable(target)
 
 
 def handler_at(path: str) -> Handler | None:
@@ -234,7 +233,7 @@ def handler_at(path: str) -> Handler | None:
 
 
 def handler_named(name: str) -> Handler | None:
-    """Return the loaded handler that is stored under this name, or None."""
+    """Return None unless the handler's module has been imported already."""
     return next((handler for handler in list(handlers.values()) if handler.stored_name == name), None)
 
 
@@ -243,13 +242,13 @@ def loaded_handler_at(path: str) -> Handler | None:
     return handlers.get(path) or handler_for_target(_loaded_object_at(path))
 
 
-def handler_for_target(found: Any) -> Handler | None:
+def handler_for_target(target: Any) -> Handler | None:
     """Return the handler that this function or class stands for, or None if there is no such handler."""
-    if not callable(found):
+    if not callable(target):
         return None
     for handler in list(handlers.values()):
-        # If there is a decorator above `@subscribe`, the object at the handler's path is a wrapper, not the target.
-        if handler.target is found or _loaded_object_at(handler.path) is found:
+        # If there is a decorator above `@subscribe`, the object at the handler's path is a wrapper, not its `target`.
+        if handler.target is target or _loaded_object_at(handler.path) is target:
             return handler
     return None
 
@@ -258,15 +257,15 @@ def _loaded_object_at(path: str) -> Any:
     """Return the object at a dotted path in an already imported module, or None."""
     names = path.split(".")
     for module_depth in range(len(names) - 1, 0, -1):  # Try the longest module name first.
-        if (found := sys.modules.get(".".join(names[:module_depth]))) is not None:
+        target: Any = sys.modules.get(".".join(names[:module_depth]))
+        if target is not None:
             for name in names[module_depth:]:
-                found = getattr(found, name, None)
-            return found
+                target = getattr(target, name, None)
+            return target
     return None
 
 
 def _handler_function(target: Any) -> Callable[..., Any]:
-    """Return the `handle` method of a handler class, or else the handler function itself."""
     function: Callable[..., Any] = getattr(target, "handle") if inspect.isclass(target) else target  # noqa: B009
     return function
 
@@ -277,9 +276,8 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(
             f"{target.module_path} is a task. Subscribe a plain function that takes an event and enqueues the task."
         )
-    is_class = inspect.isclass(target)
     name = getattr(target, "__qualname__", "")
-    if not (is_class or inspect.isfunction(target)) or not name:
+    if not (inspect.isclass(target) or inspect.isfunction(target)) or not name:
         raise InvalidHandler(
             f"subscribe() expects a function or a class with a `handle` method, got {short_repr(target)}."
         )
@@ -291,14 +289,18 @@ def _checked_path(target: Any) -> str:
         )
     if target.__module__ == "__main__":
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
-    if is_class and not callable(getattr(target, "handle", None)):
-        raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
-    # call_error(function, n) says why the function cannot be called with n arguments, if it cannot.
-    if is_class:
-        error = call_error(target, 0) or call_error(target.handle, 2)  # Handler(), then handle(self, event)
+    _check_takes_event(target, path)
+    return path
+
+
+def _check_takes_event(target: Any, path: str) -> None:
+    if inspect.isclass(target):
+        if not callable(getattr(target, "handle", None)):
+            raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
+        error = call_error(target, positional=0) or call_error(target.handle, positional=2)  # `self` and the event
         rule = "A handler class must take no constructor arguments, and its `handle` method must take one event."
     else:
-        error = call_error(target, 1)
+        error = call_error(target, positional=1)
         rule = "A handler must take one event."
     if error:
         raise InvalidHandler(f"{path} has the wrong signature: {error}. {rule}")
@@ -306,11 +308,9 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(
             f"{path} contains a yield, so calling it would not run its body. A handler cannot be a generator."
         )
-    return path
 
 
 def _checked_name(value: object) -> str | None:
-    """Return the `name` option as a plain string or None, or raise InvalidHandler."""
     if value is None:
         return None
     if not isinstance(value, str) or not _NAME.fullmatch(value):
@@ -322,7 +322,6 @@ def _checked_name(value: object) -> str | None:
 
 
 def _checked_priority(value: object) -> int:
-    """Return the `priority` option, or raise InvalidHandler."""
     try:
         return checked_priority(value)
     except ValueError as error:
@@ -330,7 +329,6 @@ def _checked_priority(value: object) -> int:
 
 
 def _checked_flag(name: str, value: object) -> bool:
-    """Return the value of the boolean option `name`, or raise InvalidHandler."""
     if not isinstance(value, bool):
         raise InvalidHandler(f"{name} must be True or False, got {short_repr(value)}.")
     return value

@@ -32,7 +32,7 @@ log_line(
 
 
 MAX_WARNED_TOPICS = 1000
-_warned_topics: set[str] = set()  # topics that have already caused a "no subscription matches" warning
+_warned_topics: set[str] = set()
 
 
 @logs_signal(signals.event_unrouted)
@@ -42,7 +42,8 @@ def _event_unrouted(*, topic: str, event_id: Any, **kwargs: Any) -> None:
     if topic not in _warned_topics and len(_warned_topics) < MAX_WARNED_TOPICS:
         _warned_topics.add(topic)
         level = WARNING
-    # Looking for such a handler would import code that is meant for workers, in the middle of the caller's transaction.
+    # The message cannot say whether the project declares a handler. Finding out would import code that is meant for workers,
+    # in the middle of the caller's transaction.
     logger.log(
         level,
         "Event %s on %s was not delivered: no subscription matches. If the project declares a handler for it, run "
@@ -54,11 +55,13 @@ def _event_unrouted(*, topic: str, event_id: Any, **kwargs: Any) -> None:
 @logs_signal(signals.event_failed)
 def _event_failed(*, delivery: Any, exception: BaseException, delay: float | None, **kwargs: Any) -> None:
     label = job_label(delivery)
-    failure = with_traceback(**kwargs)
-    if delay is None:
-        logger.error("%s failed.", label, **failure)
+    traceback_kwargs = with_traceback(**kwargs)
+    if delay is None:  # No retry follows.
+        logger.error("%s failed.", label, **traceback_kwargs)
     else:
-        logger.warning("%s failed: %s. Next attempt in %.1f s.", label, error_label(exception), delay, **failure)
+        logger.warning(
+            "%s failed: %s. Next attempt in %.1f s.", label, error_label(exception), delay, **traceback_kwargs
+        )
 
 
 @logs_signal(signals.event_skipped)

@@ -7,8 +7,6 @@ from typing import Final
 from django_pgbus.events import stats
 from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
 
-# --- Metrics for the jobs that deliver events to handlers ---------------------------------------------------
-
 COPIES: Final = Metric(
     "pgbus_event_copies",
     "Jobs that deliver an event to a handler, by state: ready, running, delayed or dead.",
@@ -18,14 +16,11 @@ COPIES: Final = Metric(
 
 
 def read_events(readings: Readings) -> None:
-    """Count the event jobs in each state."""
+    """Set readings that are lower bounds if a table has more than `stats.MAX_COUNT` copies."""
     counts = stats.counts()
     for state in ("ready", "running", "delayed", "dead"):
         readings.set(COPIES, getattr(counts, state), state)
 
-
-# --- Metrics for event claims, for handler jobs skipped as duplicates, and for events that matched no handler
-# A claim is the record that keeps an idempotent handler from processing an event twice.
 
 CLAIMS: Final = Metric(
     "pgbus_event_claims",
@@ -56,7 +51,7 @@ EVENT_COUNT: Final = Metric(
 
 
 def read_idempotency(readings: Readings) -> None:
-    """Count the event claims, the handler jobs skipped as duplicates, and the events that matched no handler."""
+    """Set all readings from one statement. EVENT_COUNT repeats the values of SKIPPED and UNROUTED under one name."""
     counts = stats.counters()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)

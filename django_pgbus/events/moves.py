@@ -39,10 +39,10 @@ def warnings() -> list[str]:
 
 def _likely_moves(view: known.View) -> Iterator[tuple[_Subscriber, _Subscriber]]:
     """Yield each subscribed handler that this code lacks, with each handler that may have taken its place."""
-    subscribed: defaultdict[str, set[str]] = defaultdict(set)
+    stored_patterns: defaultdict[str, set[str]] = defaultdict(set)
     for row in subscriptions.stored():
-        subscribed[row.handler].add(row.pattern)
-    own = [
+        stored_patterns[row.handler].add(row.pattern)
+    own_handlers = [
         _Subscriber(name, path_of(name, declaration), set(declaration.terms["patterns"]))
         for name, declaration in HANDLERS.declared().items()
     ]
@@ -51,27 +51,31 @@ def _likely_moves(view: known.View) -> Iterator[tuple[_Subscriber, _Subscriber]]
     def first_name(name: str) -> str:
         return first_names.get(name, name)
 
-    kept = {first_name(subscriber.name) for subscriber in own}
-    for name, patterns in subscribed.items():
-        if first_name(name) in kept:
+    own_first_names = {first_name(subscriber.name) for subscriber in own_handlers}
+    for name, patterns in stored_patterns.items():
+        if first_name(name) in own_first_names:
             continue
         old = _Subscriber(name, path_of(name, view.names(HANDLERS.name).get(name)), patterns)
         releases = [release for release in view.releases if name in release.declarations.get(HANDLERS.name, ())]
-        not_new = {first_name(other) for release in releases for other in release.declarations[HANDLERS.name]}
-        if _may_be_foreign(old, releases):
-            # A renamed app looks the same, so warn once. Another service's handler stays subscribed for good.
-            not_new.update(map(first_name, subscribed))
-        yield from ((old, new) for new in own if first_name(new.name) not in not_new and _look_alike(old, new))
+
+        # A handler that has existed beside the old one cannot have taken its place.
+        ruled_out = {first_name(other) for release in releases for other in release.declarations[HANDLERS.name]}
+        if _may_belong_to_other_service(old, releases):
+            # Another service's handler stays subscribed for good, and would cause a warning at every `migrate`. But that of
+            # a renamed app looks the same, so warn once: before the new handler is subscribed.
+            ruled_out.update(map(first_name, stored_patterns))
+
+        for new in own_handlers:
+            if first_name(new.name) not in ruled_out and _look_alike(old, new):
+                yield old, new
 
 
-def _may_be_foreign(handler: _Subscriber, releases: list[known.Release]) -> bool:
-    """Return whether a handler that these releases declare may belong to another service."""
-    installed = [config.name for config in apps.get_app_configs()]
-    return not is_ours(handler.path) or all(release.is_other_service(installed) for release in releases)
+def _may_belong_to_other_service(handler: _Subscriber, releases: list[known.Release]) -> bool:
+    installed_apps = [config.name for config in apps.get_app_configs()]
+    return not is_ours(handler.path) or all(release.is_other_service(installed_apps) for release in releases)
 
 
 def _look_alike(old: _Subscriber, new: _Subscriber) -> bool:
-    """Return whether the two share their function's name and a pattern, or their module and all patterns."""
     old_module, _, old_function = old.path.rpartition(".")
     new_module, _, new_function = new.path.rpartition(".")
     if old_function == new_function:

@@ -15,8 +15,8 @@ from django_pgbus.events.handlers import Handler, handler_named, handlers
 from django_pgbus.releases import known
 from django_pgbus.tasks import lookup
 
-# {name: first name}. An entry never changes, because an event claim must be taken and completed under the same name.
-_remembered: Final[dict[str, str]] = {}
+# An entry never changes, because an event claim must be taken and completed under the same name.
+_first_name_cache: Final[dict[str, str]] = {}
 
 
 def first_names(view: known.View) -> dict[str, str]:
@@ -27,21 +27,20 @@ def first_names(view: known.View) -> dict[str, str]:
 def remember(names: Mapping[str, str]) -> None:
     """Remember these first names, so that the jobs of their handlers need no statement to find them."""
     for name, first in names.items():
-        _remembered.setdefault(name, first)
+        _first_name_cache.setdefault(name, first)
 
 
 def forget() -> None:
-    """Forget all first names. No handler may be running."""
-    _remembered.clear()
+    """Empty this process's cache of first names, which is safe only while no handler is running."""
+    _first_name_cache.clear()
 
 
 def renamed() -> list[str]:
     """Return the names that handlers got through a rename, as far as this process knows them."""
-    return sorted(name for name, first in _remembered.copy().items() if name != first)
+    return sorted(name for name, first in _first_name_cache.copy().items() if name != first)
 
 
 def _is_worker_or_child() -> bool:
-    """Return whether this process is a worker or a child process of one."""
     return known.has_own_release() or lookup.is_worker()
 
 
@@ -53,10 +52,10 @@ def first_name(name: str) -> str:
     """
     if not _is_worker_or_child():
         return name
-    if name not in _remembered:
-        recorded = first_names(known.view(fresh=True))
-        remember({name: name} | recorded)  # A name that no release has recorded is its own first name.
-    return _remembered.get(name, name)
+    if name not in _first_name_cache:
+        recorded_names = first_names(known.view(fresh=True))
+        remember({name: name} | recorded_names)  # A name that no release has recorded is its own first name.
+    return _first_name_cache.get(name, name)
 
 
 def handler_for(name: str) -> Handler | None:
@@ -69,7 +68,7 @@ def handler_for(name: str) -> Handler | None:
         return None
     first = first_name(name)
     for handler in list(handlers.values()):
-        if _remembered.get(handler.stored_name, handler.stored_name) == first:
+        if _first_name_cache.get(handler.stored_name, handler.stored_name) == first:
             return handler
     # No loaded handler has the same first name. The dotted path that the other release recorded for `name` may still lead
     # to the handler in this code, for example through an alias.

@@ -69,7 +69,7 @@ def publish(
     names the value that cannot be stored.
     """
     ids = None if event_id is None else [event_id]
-    return _publish([_checked_event(topic, payload)], ids, headers, correlation_id, priority, delay)[0]
+    return _publish([_checked_topic_and_json(topic, payload)], ids, headers, correlation_id, priority, delay)[0]
 
 
 def publish_many(
@@ -144,8 +144,8 @@ def _publish(
     delay: float | timedelta | None,
 ) -> list[int]:
     """Publish (topic, JSON payload) pairs, in a tracing span if tracing is on. Return the number of handlers per event."""
-    given_ids = None if event_ids is None else list(event_ids)
-    ids = [new_id() for _ in pairs] if given_ids is None else [_checked_id(id) for id in given_ids]
+    callers_ids = None if event_ids is None else list(event_ids)
+    ids = [new_id() for _ in pairs] if callers_ids is None else [_checked_id(id) for id in callers_ids]
     if len(ids) != len(pairs):
         raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
     if not pairs:
@@ -157,10 +157,10 @@ def _publish(
 
     headers_json = _encode_headers(headers, correlation_id)
     bodies = [event_body(payload, headers_json) for _, payload in pairs]
-    if given_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
-        bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given_ids, strict=True)]
+    if callers_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
+        bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, callers_ids, strict=True)]
 
-    # `document.around(body)` adds the middleware's context and the trace headers, if there are any, to the body's JSON.
+    # Beside its body, a job stores the middleware's context and the trace headers, if there are any.
     document = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
@@ -177,14 +177,14 @@ def _publish(
 
 
 def event_body(payload: str, headers: str) -> str:
-    """Return the body of an event's jobs, given the JSON of its payload and of its headers."""
+    """Join two texts that are already JSON into what each job of the event stores."""
     return f'{{"payload":{payload},"headers":{headers}}}'
 
 
 def _store_and_signal(
     ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: _JobOptions
 ) -> list[int]:
-    """Store the events, send `event_published` or `event_unrouted` for each, and return the job count per event."""
+    """Return the number of jobs that each event has got. `bodies` are the complete JSON documents to store."""
     if len(ids) == 1 and options.delay is None:
         counts = [_store_one(ids[0], topics[0], bodies[0], options.priority)]
     elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
@@ -193,8 +193,8 @@ def _store_and_signal(
         with transaction.atomic(using=database()), bounded():
             counts = []
             for start in range(0, len(ids), MAX_EVENTS_PER_STATEMENT):
-                part = slice(start, start + MAX_EVENTS_PER_STATEMENT)
-                counts += _store_many(ids[part], topics[part], bodies[part], options)
+                chunk = slice(start, start + MAX_EVENTS_PER_STATEMENT)
+                counts += _store_many(ids[chunk], topics[chunk], bodies[chunk], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):
         if copies:
             signals.event_published.send_robust(sender=None, topic=topic, event_id=id, handlers=copies)
@@ -248,8 +248,7 @@ def _store_many(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str
     return counts
 
 
-def _checked_event(topic: Any, payload: Any) -> tuple[str, str]:
-    """Validate an event, and return its topic and its encoded payload."""
+def _checked_topic_and_json(topic: Any, payload: Any) -> tuple[str, str]:
     return check_topic(topic), encode_payload(payload)
 
 
@@ -260,7 +259,6 @@ def encode_payload(payload: Any) -> str:
     If the payload has values such as UUIDs or dates, a list of their paths and types follows it. The result is then a
     fragment of the enclosing JSON object, such as `{"day":"2025-01-31"},"types":[...]`.
     """
-    # `takes` begins the error message for a payload that is too large.
     return encode_typed(payload, name="payload", size_error_start="The payload takes", separator=',"types":')
 
 
@@ -273,7 +271,7 @@ def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
         case _:
             raise InvalidPayload(f"{place} must be a (topic, payload) pair.", path=place)
     try:
-        return _checked_event(topic, payload)
+        return _checked_topic_and_json(topic, payload)
     except InvalidTopic as error:
         raise InvalidTopic(f"{place}: {error}") from None
     except InvalidPayload as error:
@@ -289,15 +287,19 @@ def _encode_headers(headers: Mapping[str, Any] | None, correlation_id: str | Non
             f"correlation_id must be a non-empty string, got {short_repr(correlation_id)}.", path="correlation_id"
         )
     handled_event = current.get()
-    merged = {} if handled_event is None else {CORRELATION: handled_event.correlation_id, CAUSE: str(handled_event.id)}
-    merged |= headers or {}
+    all_headers = {}
+    if handled_event is not None:
+        all_headers = {CORRELATION: handled_event.correlation_id, CAUSE: str(handled_event.id)}
+    all_headers |= headers or {}
     if correlation_id is not None:
-        merged[CORRELATION] = correlation_id
-    return encode_value(merged, "headers", "The headers take") if merged else "{}"
+        all_headers[CORRELATION] = correlation_id
+    if not all_headers:
+        return "{}"
+    return encode_value(all_headers, name="headers", size_error_start="The headers take")
 
 
 def _checked_delay(value: object) -> timedelta | None:
-    """Validate `delay`, and return it as a timedelta, or None if there is no delay."""
+    """Return None for a delay of 0 too, so that the jobs are stored as ready."""
     if value is None:
         return None
     seconds = as_seconds(value)
@@ -309,7 +311,6 @@ def _checked_delay(value: object) -> timedelta | None:
 
 
 def _checked_id(value: object) -> UUID:
-    """Validate `event_id`, and return it as a UUID."""
     if isinstance(value, UUID):
         return value
     if not isinstance(value, str):

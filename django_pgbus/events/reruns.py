@@ -51,13 +51,19 @@ def pair_of(job: Any) -> Pair:
 def pairs_rerun_since(events: Collection[UUID], since: datetime) -> set[Pair]:
     """Return the pairs of these events for which a rerun has been enqueued since that time."""
     jobs = sql.RERUNS.rows(events=texts([event.hex for event in events]), prefix=document.EVENT_RERUN_PREFIX)
-    return {pair_of(job) for job in jobs if (rerun := document.rerun_in(job.payload)) and rerun.at >= since.timestamp()}
+    pairs = set()
+    for job in jobs:
+        rerun = document.rerun_in(job.payload)
+        if rerun and rerun.at >= since.timestamp():
+            pairs.add(pair_of(job))
+    return pairs
 
 
 def finished_pairs(events: Collection[UUID], is_wanted: Callable[[int], bool]) -> set[Pair]:
-    """Return the pairs of those finished jobs of these events whose ids are wanted."""
+    """Return the pairs of these events' archived jobs, except skipped ones and those whose id `is_wanted` rejects."""
     copies = sql.FINISHED_COPIES.rows(events=texts([event.hex for event in events]))
-    return {pair_of(job) for job in stats.finished_jobs([copy.id for copy in copies if is_wanted(copy.id)])}
+    wanted_ids = [copy.id for copy in copies if is_wanted(copy.id)]
+    return {pair_of(job) for job in stats.finished_jobs(wanted_ids)}
 
 
 def was_completed(job: JobDetails, handler: Handler) -> bool:
@@ -81,14 +87,16 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     Locks: processed_events.
     """
     assert job.event_id is not None
-    constraints = Constraints(idempotent=True)
+    constraints = Constraints(idempotent=True)  # Only such a job takes a claim, which a rerun needs with any handler.
     if is_repeat or not handler.idempotent:
+        # This marks the job as a rerun, and keeps it from older workers, which would skip it as a duplicate.
         constraints = constraints.requiring(requirements.EVENT_RERUN)
     if is_repeat and handler.idempotent:
+        # The completed claim may have been purged, or soon be. Without it, a duplicate could run beside the rerun.
         key, _ = processed_events.find_stored(job.event_id, handler.stored_name, job.payload)
         if not processed_events.keep_completed(key, job.id, job.delivery):
             return None
-    new = NewJob(
+    new_job = NewJob(
         task=handler.stored_name,
         payload=job.payload,
         queue=handler.queue,
@@ -96,10 +104,10 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
         backend=job.backend,
         constraints=constraints,
     )
-    event = {"event": job.event_id.hex, "topic": job.topic, "published_at": job.enqueued_at}
+    event_params = {"event": job.event_id.hex, "topic": job.topic, "published_at": job.enqueued_at}
     # The job has no due time, so `send_later` is never run.
     [outcome] = create.create(
-        [new], create.RERUN, Allocation(send=sql.SEND_AGAIN, send_later=sql.SEND_AGAIN, params=event)
+        [new_job], create.RERUN, Allocation(send=sql.SEND_AGAIN, send_later=sql.SEND_AGAIN, params=event_params)
     )
     assert isinstance(outcome, Enqueued)
     return outcome

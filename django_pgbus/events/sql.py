@@ -140,7 +140,7 @@ SEND_AGAIN = Statement(
     """
 )
 
-# The ids of the finished jobs of these events, other than skipped duplicates.
+# A skipped job is left out, because it is a duplicate whose handler did not run.
 FINISHED_COPIES = Statement(
     sql="""
     SELECT id
@@ -177,7 +177,7 @@ LOCK_WRITERS = Statement(
     """
 )
 
-# Lock the subscriptions of these handlers. If `lock_timeout` is given, it applies for the rest of the transaction.
+# If `lock_timeout` is given, it applies for the rest of the transaction.
 LOCK_SUBSCRIPTIONS = Statement(
     sql="""
     WITH timeout_set AS MATERIALIZED (
@@ -193,8 +193,8 @@ LOCK_SUBSCRIPTIONS = Statement(
     locks=("subscriptions",),
 )
 
-# Delete the stored patterns that these handlers no longer declare.
-DROP_OTHERS = Statement(
+# `handlers` and `patterns` are parallel arrays that list everything that these handlers declare.
+DROP_UNDECLARED_PATTERNS = Statement(
     sql="""
     DELETE FROM pgbus_subscriptions AS subscription
     WHERE subscription.handler = ANY (%(handlers)s::text[])
@@ -208,7 +208,6 @@ DROP_OTHERS = Statement(
     locks=("subscriptions",),
 )
 
-# Delete the subscriptions with these (handler, pattern) pairs.
 DROP = Statement(
     sql="""
     DELETE FROM pgbus_subscriptions AS subscription
@@ -219,7 +218,6 @@ DROP = Statement(
     locks=("subscriptions",),
 )
 
-# Insert subscriptions, or update the options and `declared_at` of those that exist.
 DECLARE = Statement(
     sql="""
     INSERT INTO pgbus_subscriptions AS known (pattern, handler, queue, priority, idempotent, prefix, suffix, regex)
@@ -290,7 +288,6 @@ UNBOUND_AND_LEGACY = Statement(
     """
 )
 
-# List up to `limit` subscriptions.
 SUBSCRIPTIONS = Statement(
     sql="""
     SELECT subscription.pattern, subscription.handler, subscription.queue, subscription.priority,
@@ -303,8 +300,6 @@ SUBSCRIPTIONS = Statement(
 
 
 # --- The SQL statements of event claims ---------------------------------------------------------------------
-# Each statement declares the tables whose rows it locks.
-#
 # Taking a claim waits for any open transaction that is taking, completing or releasing the same claim, because the result
 # depends on whether that transaction commits. A worker limits this wait to 0.1 seconds with `lock_timeout`. Claims are
 # locked in (event, handler) order, which prevents deadlocks. The heartbeat and the sweeps skip locked rows.
@@ -510,7 +505,7 @@ RELEASE = Statement(
 
 # --- counts -------------------------------------------------------------------------------------------
 
-# Record how many jobs were skipped as duplicates, by reason and handler. SUM_COUNTS merges the rows later.
+# This inserts new rows instead of updating a total, and so waits for no lock. SUM_COUNTS merges the rows later.
 COUNT_SKIPPED = Statement(
     sql="""
     INSERT INTO pgbus_event_counts (status, reason, name, amount)
@@ -647,7 +642,7 @@ PURGE_ORPHANED = Statement(
     locks=("processed_events",),
 )
 
-# Delete the counts of topics without a handler that were last published more than `age` ago.
+# 'unrouted' rows count the events of a topic that matched no handler. The counts of skipped jobs are not purged.
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_event_counts

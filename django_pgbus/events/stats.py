@@ -97,10 +97,10 @@ class SubscriptionStats:
 
 
 def counts() -> Counts:
-    """Return the number of event handler jobs in each state."""
+    """Count the copies in each state with one query. Parked copies are not counted."""
     row = stats_sql.COUNTS.row(limit=MAX_COUNT)
-    # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    is_lower_bound = row.in_line > MAX_COUNT  # `in_line` is ready plus running.
+    # Ready and running jobs share a table. If counting it stopped at the limit, an unread job may be either.
+    is_lower_bound = row.in_line > MAX_COUNT
     return Counts(
         ready=Count.capped(row.ready, MAX_COUNT, more=is_lower_bound),
         running=Count.capped(row.running, MAX_COUNT, more=is_lower_bound),
@@ -156,11 +156,11 @@ def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
 
 def copies_by_event(events: Iterable[UUID], most: int = MAX_COPIES) -> dict[UUID, list[Copy]]:
     """Return up to `most` handler jobs of each event, ordered by job id."""
-    found: dict[UUID, list[Copy]] = {event: [] for event in events}
-    if found:
-        for row in stats_sql.COPIES.rows(events=list(found), most=most):
-            found[row.event_id].append(_copy(row))
-    return found
+    event_copies: dict[UUID, list[Copy]] = {event: [] for event in events}
+    if event_copies:
+        for row in stats_sql.COPIES.rows(events=list(event_copies), most=most):
+            event_copies[row.event_id].append(_copy(row))
+    return event_copies
 
 
 def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:
@@ -191,9 +191,7 @@ def handled(topics: Iterable[str]) -> set[str]:
     return {topic for (topic,) in rows}
 
 
-# --- Read-only statistics about event claims and event counts, for the admin, the metrics and the MCP tools
-# Counting stops at `MAX_COUNT` rows, and the returned `Count` shows whether there are more. Each function runs a fixed
-# number of queries, regardless of the amount of data.
+# --- Event claims and event counts --------------------------------------------------------------------------
 
 MAX_CLAIMS: Final = 50
 MAX_TOPICS: Final = 50
@@ -254,7 +252,8 @@ class UnroutedTopic:
 
 def counters() -> Counters:
     """Count the event claims, the skipped duplicates and the events without a handler, using one query."""
-    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
+    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease_interval())
+    # The row has parallel arrays with one element per reason. An amount is the sum of at most `MAX_COUNT` + 1 rows.
     by_reason = zip(row.skip_reasons, row.skip_amounts, row.skip_rows, row.skip_last_at, strict=True)
     skipped = [
         Skipped(reason=reason, number=Count(amount, more=rows_read > MAX_COUNT), last_at=last_at)
@@ -273,12 +272,14 @@ def counters() -> Counters:
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims whose handler path contains `text`: pending ones first, then the latest completed."""
-    return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease()))
+    return _claims(
+        stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease_interval())
+    )
 
 
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims of all handlers for one event, ordered by handler path."""
-    return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
+    return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease_interval()))
 
 
 def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
@@ -290,16 +291,14 @@ def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:
-    """Convert rows to `ClaimStats`."""
     return [ClaimStats(**row._asdict()) for row in rows]
 
 
-def _lease() -> str:
-    """Return the length of a lease as a PostgreSQL interval."""
+def _lease_interval() -> str:
     return f"{get_settings().VISIBILITY_TIMEOUT} seconds"
 
 
 def _copy(row: Any) -> Copy:
-    """Convert a row to a `Copy`. A parked handler job always waits for a newer worker."""
+    # A parked handler job always waits for a newer worker.
     waits_for = requirements.WAITS_FOR if row.place == "parked" else ""
     return Copy(**row._asdict(), waits_for=waits_for)

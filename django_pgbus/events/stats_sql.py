@@ -2,6 +2,9 @@
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
 Lists are ordered by job id, which is the publishing order. An event id has no order if the publisher chose it.
+
+A search for `text` reads up to `reach` rows of an index, and returns up to `most`. A count reads `limit` + 1 rows, so
+that the caller can tell whether there are more. An inner ORDER BY follows an index, which lets the LIMIT end the scan.
 """
 
 from django_pgbus.postgres import Statement
@@ -97,7 +100,6 @@ COUNTS = Statement(
 )
 
 # List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
-# Search each table for `text`, and return up to `most`. 'line' stands for `pgbus_messages`.
 PENDING = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
@@ -127,7 +129,7 @@ PENDING = Statement(
     """
 )
 
-# Search the dead letters of handlers for `text`, newest event first. Return up to `most`.
+# This and the next statement return the same columns as PENDING, which are the fields of `stats.Copy`.
 DEAD = Statement(
     sql=f"""
     SELECT 'dead' AS place, 'dead' AS state, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts,
@@ -140,7 +142,6 @@ DEAD = Statement(
     """
 )
 
-# Search the archived handler jobs for `text`, newest event first. Return up to `most`.
 PROCESSED = Statement(
     sql=f"""
     SELECT 'done' AS place, done.outcome AS state, done.id, done.event_id, done.topic, done.task, done.queue,

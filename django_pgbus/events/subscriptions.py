@@ -17,7 +17,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.releases import known
 
-DECLARE_RETRY_SECONDS: Final = 15.0  # between a worker's attempts to write the subscriptions
+DECLARE_RETRY_SECONDS: Final = 15.0
 
 
 def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | None = None) -> int:
@@ -37,7 +37,8 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
 
     Locks: subscriptions, unbindings.
     """
-    by_name = {handler.stored_name: handler for handler in (handlers.values() if declared is None else declared)}
+    handlers_to_store = handlers.values() if declared is None else declared
+    by_name = {handler.stored_name: handler for handler in handlers_to_store}
     rows = [
         reconciling.Row(name, pattern, handler.queue, handler.priority, handler.idempotent)
         for name, handler in by_name.items()
@@ -49,13 +50,12 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
 
     def transition() -> None:
         with transaction.atomic(using=database()), bounded():
-            sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)  # Only one transaction at a time may declare.
+            sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
             alias_rows = _stored_under_aliases(by_name) if declared is None else []
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=[*names, *(row.handler for row in alias_rows)], lock_timeout=lock_timeout
             )
-            # Delete the patterns that these handlers no longer declare.
-            sql.DROP_OTHERS.count(handlers=names, patterns=[row.pattern for row in rows])
+            sql.DROP_UNDECLARED_PATTERNS.count(handlers=names, patterns=[row.pattern for row in rows])
             if alias_rows:
                 sql.DROP.count(
                     handlers=[row.handler for row in alias_rows], patterns=[row.pattern for row in alias_rows]
@@ -104,9 +104,9 @@ def _declare_release(*, rebinds: bool, waits: bool) -> int:
         For example, it is False when a worker repeats its write after reconnecting.
     waits: whether to wait for locks without a timeout.
     """
-    own = HANDLERS.declared()
-    reconciling.reconcile(own=own, rebinds=rebinds, waits=waits)
-    count = sum(len(declaration.terms["patterns"]) for declaration in own.values())
+    own_handlers = HANDLERS.declared()
+    reconciling.reconcile(own_handlers=own_handlers, rebinds=rebinds, waits=waits)
+    count = sum(len(declaration.terms["patterns"]) for declaration in own_handlers.values())
     if count and rebinds:
         signals.subscriptions_declared.send_robust(sender=None, count=count)
     return count
@@ -131,10 +131,10 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
     Locks: subscriptions.
     """
     rows = retrying(lambda: sql.UNBIND.rows(handler=handler, pattern=pattern))
-    removed = sorted(row.pattern for row in rows)
-    if removed:
-        signals.subscription_removed.send_robust(sender=None, handler=handler, patterns=removed, by=by)
-    return removed
+    removed_patterns = sorted(row.pattern for row in rows)
+    if removed_patterns:
+        signals.subscription_removed.send_robust(sender=None, handler=handler, patterns=removed_patterns, by=by)
+    return removed_patterns
 
 
 def stored() -> list[Any]:
@@ -148,7 +148,7 @@ class SubscriptionWriter:
     def __init__(self, loop: Any, declare: Callable[[], Any]) -> None:
         self._loop = loop
         self._declare = declare
-        self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
+        self.due_at = 0.0  # a monotonic time, which is infinite once the subscriptions are written
 
     def write_again(self) -> None:
         """Schedule another write, because a failover may have lost the last one."""

@@ -21,15 +21,14 @@ def purge_claims(bookmark: Bookmark | None = None) -> int:
 
     Locks: processed_events (SKIP LOCKED).
     """
-    return len(
-        next_batch(
-            sql.PURGE_CLAIMS,
-            bookmark,
-            age=f"{get_settings().IDEMPOTENCY_TTL} seconds",
-            renamed=names.renamed(),
-            limit=MAX_ROWS,
-        )
+    deleted_rows = next_batch(
+        sql.PURGE_CLAIMS,
+        bookmark,
+        age=f"{get_settings().IDEMPOTENCY_TTL} seconds",
+        renamed=names.renamed(),
+        limit=MAX_ROWS,
     )
+    return len(deleted_rows)
 
 
 def purge_orphaned() -> int:
@@ -59,14 +58,14 @@ def purge_counts() -> int:
     return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
-# The second argument is the interval in seconds. A sweep that handles its maximum number of rows runs again at once.
-# `needs` names an SQL condition; the sweep is skipped while it is false.
+# A sweep that handles a full batch of rows runs again at once. It is skipped while the condition that `needs` names in
+# `sql.IN_USE` is false.
 SWEEPS: Final = (
-    Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions_in_deploy"),
+    Sweep("reconcile subscriptions", interval=10, function=reconciling.reconcile, needs="subscriptions_in_deploy"),
     # An old release can also expire while no deploy is in progress, which ends its subscriptions.
-    Sweep("expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"),
-    Sweep("purge event claims", 120, purge_claims, MAX_ROWS, resumes=True),
-    Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
-    Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),
-    Sweep("purge event counts", 300, purge_counts, MAX_ROWS),
+    Sweep("expire subscriptions", interval=300, function=reconciling.reconcile, needs="subscriptions"),
+    Sweep("purge event claims", interval=120, function=purge_claims, batch=MAX_ROWS, resumes=True),
+    Sweep("purge orphaned event claims", interval=300, function=purge_orphaned, batch=MAX_ROWS),
+    Sweep("merge event counts", interval=60, function=sum_counts, batch=MAX_MERGED_ROWS),
+    Sweep("purge event counts", interval=300, function=purge_counts, batch=MAX_ROWS),
 )

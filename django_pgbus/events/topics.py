@@ -20,8 +20,8 @@ from typing import Final
 from django_pgbus.exceptions import InvalidTopic
 
 MAX_LENGTH: Final = 255
-ONE: Final = "*"  # matches exactly one word
-ANY: Final = "#"  # matches zero or more words
+ONE_WORD: Final = "*"
+ANY_WORDS: Final = "#"
 _WORD: Final = re.compile(r"[A-Za-z0-9_-]+")
 _ALLOWED: Final = "ASCII letters, digits, '-' and '_'"
 
@@ -40,9 +40,7 @@ def check_topic(topic: object) -> str:
     """Return the topic as a plain string, or raise InvalidTopic if it is not valid."""
     if not isinstance(topic, str):
         raise InvalidTopic(f"topic must be a string, got {type(topic).__name__}.")
-    # Convert a str subclass to a plain string. For a member of a (str, Enum) class, str() would return its name, whereas
-    # str.__str__() returns its value.
-    text = str.__str__(topic)
+    text = str.__str__(topic)  # For a member of a (str, Enum) class, str() would return its name instead of its value.
     if problem := _problem(text):
         raise InvalidTopic(f"The topic {_quoted(text)} {problem}.")
     return text
@@ -57,18 +55,17 @@ def compiled(pattern: object) -> Pattern:
 
 @lru_cache(maxsize=4096)
 def _compiled(pattern: str) -> Pattern:
-    """Validate a pattern, and derive its literal prefix and suffix and its regular expression."""
     words = pattern.split(".")
     # Replace each wildcard with an ordinary word, so that the pattern can be validated as a topic.
-    as_topic = ".".join("x" if word in {ONE, ANY} else word for word in words)
+    as_topic = ".".join("x" if word in {ONE_WORD, ANY_WORDS} else word for word in words)
     if problem := _problem(as_topic):
         raise InvalidTopic(
             f"The pattern {_quoted(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
         )
     words = _without_repeated_any(words)
-    wildcards = [index for index, word in enumerate(words) if word in {ONE, ANY}]
-    prefix = words[: wildcards[0]] if wildcards else words
-    suffix = words[wildcards[-1] + 1 :] if wildcards else words
+    wildcard_indexes = [index for index, word in enumerate(words) if word in {ONE_WORD, ANY_WORDS}]
+    prefix = words[: wildcard_indexes[0]] if wildcard_indexes else words
+    suffix = words[wildcard_indexes[-1] + 1 :] if wildcard_indexes else words
     return Pattern(
         text=pattern,
         prefix=".".join(prefix),
@@ -79,11 +76,11 @@ def _compiled(pattern: str) -> Pattern:
 
 def _without_repeated_any(words: list[str]) -> list[str]:
     """Shorten each "#.#" to "#", which matches the same topics."""
-    kept = words[:1]
+    kept_words = words[:1]
     for word in words[1:]:
-        if word != ANY or kept[-1] != ANY:
-            kept.append(word)
-    return kept
+        if word != ANY_WORDS or kept_words[-1] != ANY_WORDS:
+            kept_words.append(word)
+    return kept_words
 
 
 def matches(pattern: str, topic: str) -> bool:
@@ -92,17 +89,17 @@ def matches(pattern: str, topic: str) -> bool:
 
     The running time is proportional to the length of the pattern times the length of the topic.
     """
-    compiled(pattern)  # Validate the pattern.
+    compiled(pattern)  # This raises if the pattern is invalid.
     words = check_topic(topic).split(".")
     # reached[n] is True if the pattern words processed so far can match exactly the first n words of the topic.
     # For the topic "a.b", it is [False, True, False] after the pattern "a", and [False, True, True] after "a.#".
     reached = [True] + [False] * len(words)
     for pattern_word in pattern.split("."):
-        if pattern_word == ANY:  # Every position from the first reached one onward is now reached.
+        if pattern_word == ANY_WORDS:  # Every position from the first reached one onward is now reached.
             reached = list(accumulate(reached, operator.or_))
         else:  # Each reached position advances by one word, if that word matches.
             reached = [False] + [
-                was_reached and pattern_word in {ONE, word}
+                was_reached and pattern_word in {ONE_WORD, word}
                 for was_reached, word in zip(reached[:-1], words, strict=True)
             ]
     return reached[-1]
@@ -124,7 +121,7 @@ def lookups(topic: str) -> tuple[str, str]:
 def _word_regex(word: str) -> str:
     """Return the regular expression for one word of a pattern, including the dot before it."""
     # The group is non-capturing, which lets PostgreSQL use its faster (DFA) matching algorithm.
-    return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
+    return {ONE_WORD: r"\.[^.]+", ANY_WORDS: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 
 def _problem(text: str) -> str | None:
@@ -138,15 +135,13 @@ def _problem(text: str) -> str | None:
 
 @lru_cache(maxsize=4096)
 def _word_problem(text: str) -> str | None:
-    """Return why one of a topic's words is invalid, or None if all are valid."""
     words = text.split(".")
     if "" in words:
         return "has an empty word (it starts or ends with a dot, or has two dots in a row)"
-    if wrong := next((word for word in words if not _WORD.fullmatch(word)), None):
-        return f"contains the invalid word {_quoted(wrong)}. Words may contain only {_ALLOWED}"
+    if invalid_word := next((word for word in words if not _WORD.fullmatch(word)), None):
+        return f"contains the invalid word {_quoted(invalid_word)}. Words may contain only {_ALLOWED}"
     return None
 
 
 def _quoted(text: str) -> str:
-    """Quote text for an error message, shortened to 60 characters."""
     return ascii(text if len(text) <= 60 else text[:57] + "...")

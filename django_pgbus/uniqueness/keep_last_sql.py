@@ -1,4 +1,9 @@
-"""The SQL statements that find and replace `keep_last` jobs. None of them waits for a lock. See `keep_last.py`."""
+"""
+The SQL statements that find and replace `keep_last` jobs. None of them waits for a lock. See `keep_last.py`.
+
+A job's *duplicates* are the waiting jobs with the same task and uniqueness key. Its `constraints` column has JSON such as
+`{"unique": {"key": "a", "name": "", ..., "unstarted_delivery": 0}}`. Only a `keep_last` job has that last field.
+"""
 
 from django_pgbus.formats.document import PLAIN_PREFIX
 from django_pgbus.postgres import Statement
@@ -66,7 +71,7 @@ NEWEST_WAITERS = Statement(
     """
 )
 
-# Of these concurrency keys and rate keys, find the paused ones.
+# An override of 0 pauses a concurrency key or a rate key.
 PAUSED_LIMITS = Statement(
     sql="""
     SELECT pause.kind, pause.key
@@ -77,7 +82,7 @@ PAUSED_LIMITS = Statement(
     """
 )
 
-# Lock those of these jobs that are still ready, and read their delivery numbers.
+# A job that a worker has claimed since it was found has a lease, and is left out.
 LOCK_READY_DUPLICATES = Statement(
     sql="""
     SELECT message.id, message.delivery
@@ -107,7 +112,7 @@ LOCK_SLOTS_OF_DUPLICATES = Statement(
     locks=("semaphore_slots",),
 )
 
-# Lock those of these jobs that are still parked, and read their delivery numbers and what they wait for.
+# The caller compares `delivery` and `waits_for` with what it has read before, because the job may have moved since.
 LOCK_WAITERS = Statement(
     sql="""
     SELECT blocked.id, blocked.delivery, blocked.waits_for

@@ -33,11 +33,11 @@ def holder(key: str) -> AnyTaskResult | None:
     try:
         resolved_key = default_keys.meant_by(key, Unique.option)  # A task's path stands for the task's default key.
         stored_key = stored(tenant_keys.prefixed(resolved_key))
-        id = keys.holders([stored_key]).get(stored_key)
+        holder_id = keys.holders([stored_key]).get(stored_key)
     except SynchronousOnlyOperation as error:
         suggest_awaiting(error, "holder", "uniqueness.aholder(...)")
         raise
-    job = None if id is None else operations.find(int(id))
+    job = None if holder_id is None else operations.find(int(holder_id))
     # The job may have ended, and freed the key, between the two statements.
     if job is None or job.finished_at is not None or not is_visible(job):
         return None

@@ -48,7 +48,7 @@ class Unique(Rule):
     on_conflict: OnConflict = "reject"
 
     def problem(self) -> str | None:
-        """Return why the rule's arguments are invalid, or None."""
+        """Return the reason for the InvalidTask that `validate()` raises, or None if the arguments are valid."""
         if problem := choice_problem("strategy", self.strategy, STRATEGIES):
             return problem
         if self.on_conflict == "keep_last" and self.strategy != "while_executing":
@@ -66,14 +66,14 @@ class Unique(Rule):
         return None
 
     def bind(self, key: str, name: str) -> BoundKey:
-        """Return the rule as it is stored with a job."""
-        if self.on_conflict == "keep_last":
+        """Return the rule to store with one job. `name` is what operators see of a hashed or secret key, or else ""."""
+        if self.on_conflict == "keep_last":  # It is stored as "reject", for the reason given at `unstarted_delivery`.
             return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict="reject", unstarted_delivery=0)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
 
     @property
     def locks_at_enqueue(self) -> bool:
-        """Return whether the enqueue takes the key."""
+        """Return whether the enqueue takes the key, which then stays locked until the caller's transaction ends."""
         return self.strategy == "until_executed"
 
 
@@ -114,7 +114,7 @@ class BoundKey(Bound):
         return None
 
     def describe(self, formats: Formats) -> str:
-        """Describe the rule in the user's language."""
+        """Return the translated text that a job's page in the admin shows for the rule."""
         if self.is_held_from_enqueue:
             return gettext("at most one job with this key, from enqueueing until it has run")
         return gettext("at most one job with this key runs at a time")

@@ -312,7 +312,9 @@ def before(monkeypatch, name, action):
 
 @fails_if(
     without_code(
-        " and locked.get(successor.id) == successor.delivery", "", fault="a cancelled successor still replaces the job"
+        " and delivery_by_id.get(successor.id) == successor.delivery",
+        "",
+        fault="a cancelled successor still replaces the job",
     )
 )
 def test_a_job_whose_successor_is_cancelled_meanwhile_is_kept(monkeypatch):
