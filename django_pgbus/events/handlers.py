@@ -295,9 +295,10 @@ def _checked_path(target: Any) -> str:
 
 def _check_takes_event(target: Any, path: str) -> None:
     if inspect.isclass(target):
-        if not callable(getattr(target, "handle", None)):
+        handle = getattr(target, "handle", None)
+        if not callable(handle):
             raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
-        error = call_error(target, positional=0) or call_error(target.handle, positional=2)  # `self` and the event
+        error = call_error(target, positional=0) or call_error(handle, positional=2)  # `self` and the event
         rule = "A handler class must take no constructor arguments, and its `handle` method must take one event."
     else:
         error = call_error(target, positional=1)

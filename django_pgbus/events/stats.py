@@ -272,9 +272,8 @@ def counters() -> Counters:
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims whose handler path contains `text`: pending ones first, then the latest completed."""
-    return _claims(
-        stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease_interval())
-    )
+    rows = stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease_interval())
+    return _claims(rows)
 
 
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
