@@ -8,7 +8,7 @@ A workflow is one job with several steps, whereas `batches/` counts many jobs. C
         charge = workflows.step("charge", lambda: gateway.charge(order_id))
         workflows.step("reserve", lambda: reserve_stock(order_id), atomic=True)
 
-Any task can call these functions. `run.py` holds the state of one run.
+Any task can call these functions. `run.py` explains the states of a run.
 
 The names are imported lazily, because the models of this package are loaded in every Django process.
 """
@@ -77,10 +77,11 @@ _MODULES = (
 
 
 def __getattr__(name: str) -> Any:
-    for module in _MODULES if name in __all__ else ():
-        if value := getattr(import_module(f"{__name__}.{module}"), name, None):
-            globals()[name] = value
-            return value
+    if name in __all__:
+        for module in _MODULES:
+            if value := getattr(import_module(f"{__name__}.{module}"), name, None):
+                globals()[name] = value
+                return value
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

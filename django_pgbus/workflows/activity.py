@@ -1,6 +1,8 @@
 """
 Tell an asyncio task that only waits for other tasks of its workflow from one that may be working.
 
+The job's function runs in its *main task*, and the workflow's tasks are that one and those that it starts outside steps.
+
 asyncio has no public API for this. In doubt, and if one of the private names below is missing, a task is working. That
 only delays a suspension, while the opposite mistake cancels work that a wait may depend on.
 """
@@ -17,17 +19,23 @@ from django_pgbus.execution.awaiting import main_task_of
 
 def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
     """Return whether a task can run, or awaits anything but tasks of the workflow whose main task is `main`."""
-    waiter = getattr(task, "_fut_waiter", None)
-    if waiter is None or waiter.done():
+    awaited_future = getattr(task, "_fut_waiter", None)
+    if awaited_future is None or awaited_future.done():
         return True
-    if (last := _frames(task)[-1:]) and last[0].f_code.co_qualname.startswith(
-        "TaskGroup."
-    ):  # that of asyncio or of anyio
+    frames = _frames(task)
+    # At the end of a TaskGroup, of asyncio or of anyio, a task only awaits the group's tasks.
+    if frames and frames[-1].f_code.co_qualname.startswith("TaskGroup."):
         return False
-    # wait(), and wait_for() on Python 3.11, await a future of their own in place of those that they were given.
-    names = last[0].f_locals if last and _module(last[0]) == "asyncio.tasks" else {}
-    given = [awaited for awaited in (names.get("fut"), *names.get("fs", ())) if asyncio.isfuture(awaited)]
-    return any(_is_work(future, main) for future in given or [waiter])
+    futures = _futures_given_to_wait(frames[-1]) if frames else []
+    return any(_is_work(future, main) for future in futures or [awaited_future])
+
+
+def _futures_given_to_wait(frame: FrameType) -> list[Any]:
+    """wait(), and wait_for() on Python 3.11, await a future of their own in place of their arguments `fs` and `fut`."""
+    if _module(frame) != "asyncio.tasks":
+        return []
+    variables = frame.f_locals
+    return [argument for argument in (variables.get("fut"), *variables.get("fs", ())) if asyncio.isfuture(argument)]
 
 
 def blocked_in(task: asyncio.Task[Any]) -> str | None:
@@ -46,6 +54,7 @@ def _is_work(future: Any, main: asyncio.Task[Any] | None) -> bool:
         return main_task_of(future) is not main
     if hasattr(future, "_children"):  # It comes from asyncio.gather().
         return any(_is_work(child, main) for child in future._children)
+    # The future of asyncio.shield() has a callback whose closure holds the shielded future, `inner`.
     for callback, _ in getattr(future, "_callbacks", None) or ():
         if getattr(callback, "__qualname__", "").startswith("shield."):  # sync_to_async() shields its thread's future.
             inner = inspect.getclosurevars(callback).nonlocals.get("inner")

@@ -27,14 +27,14 @@ class CheckedCall(NamedTuple):
     payload: Payload
 
 
-def checked_call(given: Any, where: str, *, leading: int | None = 0) -> CheckedCall:
+def checked_call(call: Any, where: str, *, leading: int | None = 0) -> CheckedCall:
     """
     Validate one call without any SQL. Raises TypeError, InvalidTask or InvalidPayload.
 
     where: how error messages name the call, such as "calls[3]".
     leading: the number of positional arguments that will be put before the given ones. None skips the signature check.
     """
-    task, args, kwargs = _parts(given, where)
+    task, args, kwargs = _parts(call, where)
     backend = task.get_backend()
     if not isinstance(backend, PgbusBackend):
         raise InvalidTask(
@@ -53,9 +53,9 @@ def checked_call(given: Any, where: str, *, leading: int | None = 0) -> CheckedC
     return CheckedCall(task, path, backend, payload)
 
 
-def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str, Any]]:
+def _parts(call: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str, Any]]:
     # The messages name only types, because a value may be a sensitive argument.
-    parts = list(given) if isinstance(given, (tuple, list)) else [given]
+    parts = list(call) if isinstance(call, (tuple, list)) else [call]
     if _is_list_of_calls(parts):
         raise TypeError(
             f"{where} must be one call, got a list of calls. To run them one after another, write chain(*calls). To "
@@ -85,6 +85,7 @@ def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str,
 
 
 def _is_list_of_calls(parts: Sequence[Any]) -> bool:
+    """Recognize `[(task, args), ...]` and `[task, task]`. In one call, only the first part is a task."""
     first = parts[0] if parts else None
     nested = first[:1] if isinstance(first, (tuple, list)) else ()
     return any(isinstance(part, Task) for part in (*nested, *parts[1:]))

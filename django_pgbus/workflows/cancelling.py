@@ -1,4 +1,13 @@
-"""`on_cancel()`: register a job that undoes a workflow's work if the workflow is cancelled."""
+"""
+`on_cancel()`: register a job that undoes a workflow's work if the workflow is cancelled.
+
+The job is a *compensation*, and is stored together with a step of the kind "on_cancel". That step's value is a JSON object:
+
+    task         the job's task
+    step         the step inside whose function it was registered, if any
+    withdrawn    present after withdraw_on_cancel()
+    enqueued_as  the job's id, once it is enqueued
+"""
 
 from __future__ import annotations
 
@@ -50,14 +59,14 @@ def on_cancel(name: str, call: CallLike) -> None:
         with run.bookkeeping(only_outages=True):
             _register_inside(run, name, call, outer)
         return
-    with _even_if_stopped(run, lambda: _register_late(run, name, call)):
+    with _even_if_stopped(run, lambda: _register_without_begin(run, name, call)):
         if (stored := run.begin(name, KIND)) is not None:
-            _require_own(stored, None)
+            _require_same_call(stored, outer=None)
             return
     job = _job_of(run, call)
 
     def register() -> None:
-        run.write(name, value=_shown(job))
+        run.write(name, value=_step_value(job))
         compensations.add(delivery.id, name, job)
 
     try:
@@ -82,6 +91,7 @@ def withdraw_on_cancel(name: str) -> None:
         require_name(name, "A step's name")
     is_in_step = current_step.get() is not None
     with run.bookkeeping(only_outages=is_in_step):
+        # A step that was registered in the current transaction is not among the run's steps yet.
         step = (run.steps.get(name) or _load(run, name)) if isinstance(name, str) else None
     if step is None or step.kind != KIND:
         raise WorkflowError(
@@ -95,9 +105,11 @@ def withdraw_on_cancel(name: str) -> None:
     if "withdrawn" in decode(step):
         return
     if not is_in_step:
-        # Beginning a step stores the errors that the code has caught, so a replay also reaches this call.
+        # Beginning a step stores the errors that the code has caught, so a replay also reaches this call. The step
+        # itself is never stored.
+        label = f"withdraw_on_cancel({step.number})"
         with _even_if_stopped(run, lambda: retrying(withdraw)):
-            run.begin(label := f"withdraw_on_cancel({step.number})", "withdraw_on_cancel")
+            run.begin(label, "withdraw_on_cancel")
         run.allow_again(label)
     with run.bookkeeping(only_outages=is_in_step):
         retrying(withdraw)
@@ -109,7 +121,10 @@ async def awithdraw_on_cancel(name: str) -> None:
     def awithdraw_on_cancel() -> None:  # `in_thread` would take `name` for the name of this call's step.
         withdraw_on_cancel(name)
 
-    await (in_thread(awithdraw_on_cancel) if current_step.get() is None else sync_to_async(awithdraw_on_cancel)())
+    if current_step.get() is None:
+        await in_thread(awithdraw_on_cancel)
+    else:
+        await sync_to_async(awithdraw_on_cancel)()
 
 
 @contextlib.contextmanager
@@ -120,28 +135,28 @@ def _even_if_stopped(run: WorkflowRun, action: Callable[[], None]) -> Iterator[N
     Code that was already told to stop, or has caught an error that is not stored, is in a handler that a replay may skip.
     """
     delivery = run.delivery
-    is_first = delivery.halt is None and not delivery.cancel_seen and current_step.get() is None
+    is_first_to_learn = not run.is_halted and not delivery.cancel_seen and current_step.get() is None
     try:
         yield
     except (JobCancelled, TaskTimeout, WorkerStopping):
-        if is_first and not run.failures:
+        if is_first_to_learn and not run.failures:
             action()
         raise
 
 
-def _job_of(run: WorkflowRun, given: CallLike) -> NewJob:
-    task, _, backend, payload = checked_call(given, "call")
+def _job_of(run: WorkflowRun, call: CallLike) -> NewJob:
+    task, _, backend, payload = checked_call(call, "call")
     backend.validate_task(task)
     scrub = scrubber_of(run.delivery)
     sensitive = receiving_secrets(task, payload.args, payload.kwargs, scrub) if scrub else ()
-    around = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
+    document = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
     default_keys.prepare(task)
-    [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], around)
+    [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], document)
     job.constraints = job.constraints.changed(lambda rule: rule.without_rejection())
     return job
 
 
-def _shown(job: NewJob, outer: str | None = None) -> str:
+def _step_value(job: NewJob, outer: str | None = None) -> str:
     """Return the step's value. It omits the arguments, because only the job's own task knows which are sensitive."""
     return encode_value({"task": job.task, "step": outer} if outer else {"task": job.task}, "result")
 
@@ -151,7 +166,7 @@ def _load(run: WorkflowRun, name: str) -> store.Checkpoint | None:
     return next(iter(store.load(run.delivery.id, name)), None)
 
 
-def _require_own(stored: store.Checkpoint, outer: str | None) -> None:
+def _require_same_call(stored: store.Checkpoint, outer: str | None) -> None:
     if stored.kind != KIND or decode(stored).get("step") != outer:
         raise WorkflowError(
             f"on_cancel() expects a name of its own, but another call of this job uses {stored.name!r}. In a loop, add "
@@ -163,26 +178,27 @@ def _register_inside(run: WorkflowRun, name: str, call: CallLike, outer: str) ->
     """Register a job from the function of the step `outer`, which may run several times."""
     require_name(name, "A step's name")
     if (stored := _load(run, name)) is not None:
-        _require_own(stored, outer)
+        _require_same_call(stored, outer)
         return
-    run.register(name, KIND, None)  # This checks the name and the limit on steps.
+    # Only check the name and the limit on steps. The name stays free, since a rollback can make this call repeat.
+    run.register(name, KIND, stored=None)
     run.allow_again(name)
-    _register_late(run, name, call, outer)
+    _register_without_begin(run, name, call, outer)
     wake.once_committed(lambda: run.reload(name))
 
 
-def _register_late(run: WorkflowRun, name: str, call: CallLike, outer: str | None = None) -> None:
-    """Register a job in a run that may not begin another step."""
-    if outer is None and name in run.steps:
+def _register_without_begin(run: WorkflowRun, name: str, call: CallLike, outer: str | None = None) -> None:
+    """Register a job where `run.begin()` would raise: inside a step, or in a run that must stop."""
+    if outer is None and name in run.steps:  # An earlier run has registered it.
         return
     job = _job_of(run, call)
     number = max((step.number for step in list(run.steps.values())), default=0) + 1
 
     def register() -> None:
-        written = store.write(run.delivery, name, kind=KIND, number=number, value=_shown(job, outer))
+        written = store.write(run.delivery, name, kind=KIND, number=number, value=_step_value(job, outer))
         if written is None:
             run.fence()  # The lease is lost, so this raises.
-        elif written.step is not None:
+        elif written.step is not None:  # Otherwise the step existed, so the job was already registered.
             compensations.add(run.delivery.id, name, job)
 
     atomically(register)

@@ -1,4 +1,10 @@
-"""`ChainResult`: follow, wait for and cancel a chain that was enqueued."""
+"""
+`ChainResult`: follow, wait for and cancel a chain that was enqueued.
+
+The job ids of all links are reserved in advance, but a link's job exists only once the link before it has succeeded. So the
+*furthest* link that has a job gives the chain's state. A chain is *cut short* if that link has succeeded and is not
+the last.
+"""
 
 # ruff: noqa: ASYNC109  (both twins take `timeout`)
 
@@ -82,13 +88,19 @@ class ChainResult:
     def refresh(self) -> None:
         """Read the chain's state again. Raises TaskResultDoesNotExist if none of its jobs is stored."""
         ids = [id for text in self.job_ids if (id := results.parsed_id(text)) is not None]
-        seen = None
+        last_read_id = None
         # A link can succeed between the two queries, so look again until the furthest link stays the same.
-        while (furthest := _furthest(ids)) != seen or furthest is None:
-            if furthest is None or (found := operations.find(furthest)) is None:
+        while True:
+            furthest_id = _furthest(ids)
+            if furthest_id is None:
                 raise TaskResultDoesNotExist(self.id)
-            current, seen = results.stored(found, DEFAULT_TASK_BACKEND_ALIAS), furthest
-            if found.state != "succeeded" or furthest == ids[-1]:
+            if furthest_id == last_read_id:
+                break
+            if (job := operations.find(furthest_id)) is None:
+                raise TaskResultDoesNotExist(self.id)
+            current = results.stored(job, DEFAULT_TASK_BACKEND_ALIAS)
+            last_read_id = furthest_id
+            if job.state != "succeeded" or furthest_id == ids[-1]:
                 break
         self.current = current
 
@@ -137,7 +149,7 @@ class ChainResult:
 
     @property
     def _is_cut_short(self) -> bool:
-        return (self.status, self.current.status) == (TaskResultStatus.FAILED, TaskResultStatus.SUCCESSFUL)
+        return self.status == TaskResultStatus.FAILED and self.current.status == TaskResultStatus.SUCCESSFUL
 
     def _poll(self) -> bool:
         if results.parsed_id(self.id) is not None:  # A chain that was dropped at enqueue has no job to read.
@@ -151,18 +163,21 @@ def chain_status(link: TaskResultStatus, position: int, length: int) -> TaskResu
     """Return the status of a chain of `length` links, given the status and position of its furthest stored link."""
     if link == TaskResultStatus.SUCCESSFUL and position + 1 < length:  # The next link was deleted.
         return TaskResultStatus.FAILED
-    return TaskResultStatus.RUNNING if link == TaskResultStatus.READY and position else link
+    if link == TaskResultStatus.READY and position > 0:
+        return TaskResultStatus.RUNNING
+    return link
 
 
 def get_chain(result_or_id: AnyTaskResult | str | int) -> ChainResult:
     """Return the chain that a job belongs to. Raises TaskResultDoesNotExist if the job is not stored or is not a link."""
     id = results.job_id_of(result_or_id)
-    foreign = isinstance(result_or_id, TaskResult) and is_foreign(result_or_id)
-    found = None if id is None or foreign else operations.find(id)
-    stored = None if found is None or found.topic is not None else links.chain_in(found.payload)
+    is_of_other_backend = isinstance(result_or_id, TaskResult) and is_foreign(result_or_id)
+    job = None if id is None or is_of_other_backend else operations.find(id)
+    # A job with a topic delivers an event, and its payload has another format.
+    stored = None if job is None or job.topic is not None else links.chain_in(job.payload)
     if stored is None:
         raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))
-    chain = ChainResult(stored.ids, results.stored(found, DEFAULT_TASK_BACKEND_ALIAS))
+    chain = ChainResult(stored.ids, results.stored(job, DEFAULT_TASK_BACKEND_ALIAS))
     chain.refresh()
     return chain
 
@@ -181,7 +196,7 @@ def result_of_enqueue(first: AnyTaskResult, ids: Sequence[int]) -> ChainResult:
     """
     if first.id == str(ids[0]):
         return ChainResult(ids, first)
-    if results.parsed_id(first.id) is not None:
+    if results.parsed_id(first.id) is not None:  # The result of a duplicate has the holder's id.
         try:
             return get_chain(first.id)
         except TaskResultDoesNotExist:

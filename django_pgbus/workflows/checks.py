@@ -22,9 +22,9 @@ def check_workflows() -> Iterator[CheckMessage]:
     """Yield a warning for each transactional task whose own body refers to a workflow function that stores a step."""
     for path in sorted(transactional_paths):
         task = task_at(path)
-        if task is not None and (used := _step_functions(inspect.unwrap(task.func))):
+        if task is not None and (names := _step_functions(inspect.unwrap(task.func))):
             yield Warning(
-                f"The transactional task {path} uses workflows.{min(used)}(). A step must commit on its own, so the "
+                f"The transactional task {path} uses workflows.{min(names)}(). A step must commit on its own, so the "
                 "call raises WorkflowError.",
                 hint="Remove transactional=True, and pass atomic=True to the steps that write to the database.",
                 id="pgbus.W016",
@@ -36,6 +36,7 @@ def _step_functions(func: object) -> set[str]:
     if not isinstance(func, FunctionType):
         return set()
     names = set()
+    # `workflows.step` compiles to the load of a global, followed by that of an attribute or method.
     for load, following in pairwise(dis.get_instructions(func)):
         value = func.__globals__.get(load.argval) if load.opname == "LOAD_GLOBAL" else None
         # type() does not evaluate a lazy object, as isinstance() would.

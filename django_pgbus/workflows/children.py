@@ -1,4 +1,9 @@
-"""Find the child jobs of `gather()`, and their parents."""
+"""
+Find the child jobs of `gather()`, and their parents.
+
+The children of one gather form a batch. A child is *redriven* if it is retried as a dead letter, which takes it out of that
+batch. A parent has *moved on* if it has got the gather's outcome and will not read the child again.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +40,8 @@ class Parent(NamedTuple):
 
     child: int
     batch: int
-    id: int | None
-    state: str | None  # waiting, dead, moved on or ended
+    id: int | None  # the parent's
+    state: str | None  # the parent's: waiting, dead, moved on or ended
 
 
 def wake_key(batch: int) -> str:
@@ -63,7 +68,9 @@ def states(ids: Sequence[int], batch: int) -> dict[int, ChildState]:
 def states_if_all_succeeded(ids: Sequence[int]) -> dict[int, ChildState] | None:
     """Return the states of these jobs by id, or None unless the archive has a success for each."""
     rows = children_sql.SUCCEEDED_STATES.tuples(ids=list(ids))
-    return {child.id: child for child in map(ChildState._make, rows)} if len(rows) == len(ids) else None
+    if len(rows) != len(ids):
+        return None
+    return {child.id: child for child in map(ChildState._make, rows)}
 
 
 def results(ids: Sequence[int]) -> dict[int, str | None]:
@@ -92,19 +99,20 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
 
     A parent that is a dead letter itself needs its children, unless it is abandoned too.
     """
-    found: dict[int, int] = {}
-    descendants = {id: [id] for id in ids}
-    while descendants:
+    ancestor_of: dict[int, int] = {}
+    # Each pass climbs one level. This maps each dead letter of that level to those of `ids` that share its fate.
+    dependants = {id: [id] for id in ids}
+    while dependants:
         of_dead_parents: dict[int, list[int]] = {}
-        for parent in _parents(descendants):
+        for parent in _parents(dependants):
             if parent.id is None or parent.state == "waiting":
                 continue
             if parent.state == DEAD:
-                of_dead_parents.setdefault(parent.id, []).extend(descendants[parent.child])
+                of_dead_parents.setdefault(parent.id, []).extend(dependants[parent.child])
             else:
-                found |= dict.fromkeys(descendants[parent.child], parent.id)
-        descendants = of_dead_parents
-    return found
+                ancestor_of |= dict.fromkeys(dependants[parent.child], parent.id)
+        dependants = of_dead_parents
+    return ancestor_of
 
 
 def parents_of_ended(ids: Iterable[int]) -> dict[int, int | None]:
@@ -119,21 +127,27 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     jobs: the task and the constraints of each new job.
     including_job: whether `run` will wait for the new jobs too.
     """
-    is_ordered = ORDERED in parse_or_empty(run.constraints).requires
-    tasks = {
+    run_is_ordered = ORDERED in parse_or_empty(run.constraints).requires
+    # A lock is a pair of what a job waits for ("key" for a uniqueness key, or "semaphore") and the key itself.
+    task_by_lock = {
         (rule.waits_for, rule.key): task
-        for task, bound in jobs
-        for rule in bound.rules
-        if rule.is_exclusive or is_ordered or ORDERED in rule.requires
+        for task, constraints in jobs
+        for rule in constraints.rules
+        if rule.is_exclusive or run_is_ordered or ORDERED in rule.requires
     }
-    rows = children_sql.KEY_HOLDERS.tuples(keys=[key for _, key in tasks]) if tasks else []
-    held = {holder: (kind, key) for kind, key, holder in rows if (kind, key) in tasks}
-    for id in chain([run.id] if including_job else [], _ancestors(run.id)) if held else ():
-        if id in held:
-            waits_for, _ = held[id]
+    if not task_by_lock:
+        return
+    rows = children_sql.KEY_HOLDERS.tuples(keys=[key for _, key in task_by_lock])
+    lock_by_holder = {holder: (waits_for, key) for waits_for, key, holder in rows if (waits_for, key) in task_by_lock}
+    if not lock_by_holder:
+        return
+
+    for id in chain([run.id] if including_job else [], _ancestors(run.id)):
+        if lock := lock_by_holder.get(id):
+            waits_for, _ = lock
             kind = "uniqueness" if waits_for == "key" else "ordered"
             raise WorkflowError(
-                f"A child job of {tasks[held[id]]} needs the {kind} key that job or batch {id} holds while it waits "
+                f"A child job of {task_by_lock[lock]} needs the {kind} key that job or batch {id} holds while it waits "
                 "for that child, so the child could never run. Use a different key for the child."
             )
 
@@ -145,8 +159,9 @@ def _ancestors(job: int) -> Iterator[int]:
         yield parent.batch
         if parent.id is None or parent.state != "waiting":
             return
-        yield (job := parent.id)
+        yield parent.id
+        job = parent.id
 
 
 def _parents(ids: Iterable[int]) -> list[Parent]:
-    return [Parent(*row) for row in children_sql.PARENTS.tuples(ids=list(ids))]
+    return [Parent(row.child, row.batch_id, row.parent, row.state) for row in children_sql.PARENTS.rows(ids=list(ids))]

@@ -1,13 +1,24 @@
-"""The statements that find the child jobs of `gather()` and the links of chains."""
+"""
+The statements that find the child jobs of `gather()` and the links of chains.
+
+A gather is a row of `pgbus_steps` whose `batch_id` names the batch of its children. Unless its state is 'done', its value
+is a JSON object:
+
+    children    the ids of the children
+    failures    one array for each job that did not succeed, with the job's id at index 1
+    timed_out   present if the gather's timeout has passed
+    final       present once no replay will read the children again
+
+The ids are needed besides the batch, because a *redriven* job, which is a retried dead letter, has left its batch. An
+unfinished job is in `pgbus_messages`, `pgbus_delayed` or `pgbus_blocked_executions`. Batch ids are compared with BETWEEN
+only to steer the planner, as `batches/sql.py` explains.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import restarted_as
 
-# A step that has not stored its results has the value {"children": [ids], ...}. The ids are needed besides the batch,
-# because a redriven job leaves its batch. `batches/sql.py` explains why batch ids are compared with BETWEEN.
-
-# Run this last in the transaction that enqueues children. Unlike the fence's lock, FOR SHARE conflicts with a cancel
-# request. So either this statement sees the request, or the request waits and then finds the children.
+# Run this last in the transaction that enqueues children. Unlike the FOR KEY SHARE of a stored step, FOR SHARE conflicts
+# with a cancel request. So either this statement sees the request, or the request waits and then finds the children.
 LOCK_PARENT = Statement(
     sql="""
     SELECT discard_requested
@@ -36,7 +47,8 @@ _FIRST_MEMBERS = (
     "WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint ORDER BY batch_id, id LIMIT %(limit)s::int"
 )
 
-# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot.
+# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot. Returns
+# one row per job. `error` is the class of its last exception, and `size` the bytes of its result.
 STATES = Statement(
     sql=f"""
     WITH wanted AS (
@@ -90,6 +102,7 @@ SUCCEEDED_STATES = Statement(
     """
 )
 
+# Returns each result as `decode_result()` reads it: the JSON, and then on a second line the types of its values, if any.
 RESULTS = Statement(
     sql="""
     SELECT id, result::text || coalesce(chr(10) || result_types::text, '') AS result
@@ -114,12 +127,14 @@ OF_PARENTS = Statement(
         SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN step.batch_id AND step.batch_id
     ) AS child (id)
     WHERE step.job_id = ANY (%(parents)s::bigint[])
-      AND (step.batch_id IS NOT NULL) IS TRUE -- not by the partial index
+      -- IS TRUE keeps the planner from reading the partial index on batch_id.
+      AND (step.batch_id IS NOT NULL) IS TRUE
       AND step.state <> 'done'
     ORDER BY child.id
     """
 )
 
+# OFFSET 0 makes PostgreSQL find the steps first, and look up only their jobs in the archive.
 DISCARDED_PARENTS = Statement(
     sql="""
     SELECT DISTINCT step.job_id
@@ -142,21 +157,23 @@ LATE_MEMBERS = Statement(
         SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN step.batch_id AND step.batch_id
     ) AS member (id)
     WHERE step.batch_id = ANY (%(batches)s::bigint[])
+      -- Unlike AND, CASE ensures that only the value of a failed step is parsed as JSON.
       AND CASE WHEN step.state = 'failed' THEN step.value::json -> 'timed_out' IS NOT NULL END
     ORDER BY member.id
     """
 )
 
-# Finds the parent of each of these unfinished jobs and dead letters, and the batch of each that has no parent.
+# Finds the parent of each of these unfinished jobs and dead letters. Returns (child, batch_id, parent, state) for each job
+# that is or was in a batch. The last two are NULL for an ordinary batch. Otherwise the parent's state is:
 #
-# A job that has no batch but may have been redriven is looked up in the lists of all older gathers that have not succeeded.
-# They are read at most once.
-#
-# A parent has "moved on" if it will never read the child again, and also while the run that saw the failure continues. The
-# test for later steps covers the gathers that 0.2.0 stored, which lack "final".
+#     ended       It is in the archive, or has a cancel request.
+#     moved on    It will never read the child again, or the run that saw the child's failure is still going on.
+#     dead        It is a dead letter, and would read the child again if it were retried.
+#     waiting     Any other case.
 PARENTS = Statement(
     sql="""
     WITH job AS MATERIALIZED (
+        -- A redrive keeps a job's errors and delivery number, but resets its attempts.
         SELECT id, batch_id, errors IS NOT NULL AND delivery > attempts AS may_be_redriven
         FROM (
             SELECT id, batch_id, errors, delivery, attempts FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
@@ -172,6 +189,8 @@ PARENTS = Statement(
     ), member AS MATERIALIZED (
         SELECT id, batch_id FROM job WHERE batch_id IS NOT NULL
         UNION
+        -- A job that may have left its batch is looked up in the lists of all older gathers that have not succeeded.
+        -- Batches and jobs take their ids from one sequence. The lists are read at most once.
         SELECT listed.id::bigint, step.batch_id
         FROM pgbus_steps AS step
         CROSS JOIN LATERAL (
@@ -190,9 +209,11 @@ PARENTS = Statement(
                    WHEN step.state = 'done' THEN 'moved on'
                    WHEN step.state = 'failed' AND (
                        step.value::json -> 'final' IS NOT NULL
+                       -- The run that stored the failure may be handling it.
                        OR (SELECT leased_until IS NOT NULL AND delivery = step.delivery
                            FROM pgbus_messages
                            WHERE id = step.job_id)
+                       -- A later step has begun. Release 0.2.0 did not mark such a gather as final.
                        OR (SELECT max(started_at) FROM pgbus_steps WHERE job_id = step.job_id) > step.finished_at
                    ) THEN 'moved on'
                    WHEN (SELECT true FROM pgbus_dead_letters WHERE id = step.job_id) THEN 'dead'
@@ -222,7 +243,8 @@ PARENTS_OF_ENDED = Statement(
     """
 )
 
-# The holder is a job or a batch. A `while_executing` key is free while its holder waits for children.
+# Finds who holds these uniqueness keys, or their slots as ordered keys. `message_id` is the holder, a job or a batch.
+# A `while_executing` key is left out, because it is free while its holder waits for children.
 KEY_HOLDERS = Statement(
     sql="""
     SELECT 'key' AS waits_for, key, message_id
@@ -270,7 +292,8 @@ STORED_LINKS = Statement(
     """
 )
 
-# Follows at most `limit` restarts from each job, and returns the furthest job reached.
+# Follows at most `limit` restarts from each job. For each `start` that has restarted, returns the `id` of the furthest job
+# reached, and the number of `restarts` that led there.
 FOLLOW_RESTARTS = Statement(
     sql=f"""
     WITH RECURSIVE series (start, id, restarts) AS (

@@ -1,6 +1,8 @@
 """
 Store the jobs that `on_cancel()` registers, and enqueue them when their workflow is discarded.
 
+Such a job is a *compensation*. A workflow is *discarded* if it is cancelled, expires, or is given up as a dead letter.
+
 A row describes its job completely, so enqueueing it imports no task. One transaction deletes the row and inserts the job,
 which therefore happens once, whichever process gets there first.
 
@@ -11,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from django_pgbus.jobs import constraints
@@ -57,6 +60,7 @@ def settle(workflows: Sequence[int]) -> int:
 
     Locks: compensations (skipping), steps.
     """
+    rows = sql.SETTLE.rows(jobs=numbers(workflows)) if workflows else []
     jobs = [
         NewJob(
             id=row.id,
@@ -68,7 +72,7 @@ def settle(workflows: Sequence[int]) -> int:
             due=row.due_at or row.due_in,
             constraints=constraints.parse_or_empty(row.constraints),
         )
-        for row in (sql.SETTLE.rows(jobs=numbers(workflows)) if workflows else ())
+        for row in rows
     ]
     if enqueued := list(zip(jobs, create.create(jobs, create.LINK), strict=True)):
         wake.once_committed(lambda: create.announce(enqueued))
@@ -77,8 +81,10 @@ def settle(workflows: Sequence[int]) -> int:
 
 def settle_in_chunks(workflows: Sequence[int]) -> int:
     """Call `settle()` in separate transactions. Locks: compensations (skipping), steps."""
-    chunks = (workflows[at : at + JOBS_PER_TRANSACTION] for at in range(0, len(workflows), JOBS_PER_TRANSACTION))
-    return sum(atomically(lambda: settle(chunk)) for chunk in chunks)  # noqa: B023
+    count = 0
+    for start in range(0, len(workflows), JOBS_PER_TRANSACTION):
+        count += atomically(partial(settle, workflows[start : start + JOBS_PER_TRANSACTION]))
+    return count
 
 
 class Unsettled:

@@ -1,4 +1,9 @@
-"""The statements behind `compensations.py`."""
+"""
+The statements for *compensations*, the jobs that `on_cancel()` registers.
+
+Each has a row in `pgbus_compensations` and a step in `pgbus_steps`, both under the workflow's `job_id` and the step's
+`name`. The step's JSON value shows what became of the job.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.workflows.sql import FENCE
@@ -11,7 +16,7 @@ ADD = Statement(
     """
 )
 
-# Returns no row, and changes nothing, if the run has lost its lease.
+# Deletes a compensation, and notes that in its step. Returns no row, and changes nothing, if the run has lost its lease.
 WITHDRAW = Statement(
     sql=f"""
     WITH job AS MATERIALIZED ({FENCE.sql}), gone AS (
@@ -33,10 +38,7 @@ WITHDRAW = Statement(
 )
 
 # Acts on the present state of each workflow, and returns the jobs to enqueue with their new ids. A job moves between tables
-# in one transaction, so one snapshot always finds it.
-#
-# The retention of dead letters deletes a job without a trace, and so does that of the archive in a worker of 0.2.0.
-# `is_dead` tells the two apart. A locked row is left to the sweep.
+# in one transaction, so one snapshot always finds it. A locked row is left to the sweep.
 SETTLE = Statement(
     sql="""
     WITH job AS MATERIALIZED (
@@ -51,6 +53,7 @@ SETTLE = Statement(
                ) AS state
         FROM unnest(%(jobs)s::bigint[]) AS wanted (id)
     ), mine AS MATERIALIZED (
+        -- Lock the rows that need a change: their workflow has ended, or `is_dead` is out of date.
         SELECT one.job_id, one.name, job.state
         FROM job
         CROSS JOIN LATERAL (
@@ -61,6 +64,8 @@ SETTLE = Statement(
             FOR UPDATE SKIP LOCKED
         ) AS one
     ), marked AS (
+        -- The retention of dead letters deletes a job without a trace, and so does that of the archive in a worker of
+        -- 0.2.0. `is_dead` tells the two apart, once the workflow is missing.
         UPDATE pgbus_compensations AS one
         SET is_dead = mine.state = 'dead'
         FROM mine
@@ -75,6 +80,7 @@ SETTLE = Statement(
           AND mine.state NOT IN ('live', 'dead')
         RETURNING one.*, mine.state
     ), due AS MATERIALIZED (
+        -- The compensations of a workflow that has succeeded are only deleted.
         SELECT nextval('pgbus_task_id') AS id, gone.*
         FROM gone
         WHERE state = 'discarded' OR (state = 'missing' AND is_dead)

@@ -1,8 +1,14 @@
 """
 Convert the exception of a failed step to a value that can be stored, and back. Nothing is pickled.
 
-The value's `details` hold the whole exception (see `snapshots.py`). The other keys are a summary, which the admin shows and
-workers of 0.2.0 read. Errors that 0.2.0 stored have only the summary.
+The value is a JSON object. Its `details` hold the whole exception as a *node* (see `snapshots.py`). A node is *plain* if it
+is ordinary JSON, without a `TAG` key at any depth. The other keys are a summary, which the admin shows and workers of 0.2.0
+read. Errors that 0.2.0 stored have only the summary:
+
+    classes            the paths ("module:name") of the exception's class and its bases
+    message, group     for an exception group: its message, and the summaries of its members
+    messages, code     for Django's ValidationError
+    args, attributes   for any other exception, as far as they are plain
 """
 
 from __future__ import annotations
@@ -30,10 +36,14 @@ def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
     elif isinstance(error, ValidationError):
         with Probing():
             messages: Any = error.message_dict if hasattr(error, "error_dict") else error.messages
+            # The size limit follows the error's text, which is missing if the details had no room for it.
             snapshot = Snapshot(len(node.get("str", "")) * 16)
-            messages = snapshot.node(messages[0] if hasattr(error, "message") else messages)
+            if hasattr(error, "message"):  # The error was created from one message, and not from a list or dict.
+                messages = messages[0]
+            messages = snapshot.node(messages)
             value["messages"] = messages if _is_plain(messages) else None
-        value["code"] = code if _is_plain(code := node["attributes"].get("code")) else None
+        code = node["attributes"].get("code")
+        value["code"] = code if _is_plain(code) else None
     else:
         value["args"] = [argument if _is_plain(argument) else _text_of(argument) for argument in node["args"]]
         value["attributes"] = {
@@ -49,17 +59,21 @@ def _is_plain(node: Any) -> bool:
 
 
 def _text_of(node: Any) -> str:
-    return str(node.get("str") or node.get("name") or "...") if isinstance(node, dict) and TAG in node else "..."
+    """Return what the summary shows for an argument that is not plain: its text, or the name of an enum's member."""
+    if isinstance(node, dict) and TAG in node:
+        return str(node.get("str") or node.get("name") or "...")
+    return "..."
 
 
 def error_from_value(value: dict[str, Any]) -> BaseException:
     """Rebuild an exception without calling its constructor. If its class is gone, use the nearest base that exists."""
-    original = value["classes"][0]
-    name = original.rpartition(":")[2]
+    original_path = value["classes"][0]
+    name = original_path.rpartition(":")[2]
     error = rebuild_error(value["details"], name) if "details" in value else _from_summary(value)
     note = "A step raised this in an earlier run. The workflow then continued, so the step is not run again."
-    if class_path(type(error)) != original:
-        note += f" The original class, {original}, cannot be imported, so this is its base class."
+    if class_path(type(error)) != original_path:
+        note += f" The original class, {original_path}, cannot be imported, so this is its base class."
+    # This does what add_note() does, without running code of the error's class.
     notes = vars(error).get("__notes__")
     vars(error)["__notes__"] = [*(notes if type(notes) is list else ()), note]
     return error

@@ -4,6 +4,8 @@ Decide whether a workflow's code may have seen the error of a step.
 An error is stored before the next step begins, because that step may belong to an `except` branch, which every replay
 must take too. The exception is an error that has ended its asyncio task or pool call, and that the caller cannot have
 read from it. That error is probably going to fail the attempt, and the retry must call the step's function again.
+
+A *pool call* is a function that the job has submitted to a thread pool. Its `parent` is the pool call that submitted it.
 """
 
 from __future__ import annotations
@@ -33,7 +35,8 @@ class Failure:
     def may_be_seen(self) -> bool:
         """Return whether the calling code may know of the error. For a sync step's error, this can block briefly."""
         if self.task is not None:
-            return not getattr(self.task, "_log_traceback", False)  # exception() would itself mark the error as read.
+            # asyncio sets this flag while a task's error is unread. exception() would itself mark the error as read.
+            return not getattr(self.task, "_log_traceback", False)
         if self.pool_call is None or self.pool_call is threads.current_pool_call():
             return True
         return not self.pool_call.hides_error(PROPAGATION_SECONDS)
@@ -50,23 +53,25 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     Code that catches the first error of several tasks or pool calls moves past the others too, without reading them.
     """
     seen = [failure for failure in failures if failure.may_be_seen()]
-    joined = {caller for failure in seen for caller in _reached(failure.pool_call)}
-    # The errors of these tasks have been read, so exception() changes nothing.
-    has_joined_tasks = any(
-        (task := failure.task) and task.done() and not task.cancelled() and task.exception() is not None
-        for failure in seen
-    )
-    return [
-        failure
-        for failure in failures
-        if failure in seen
-        or (failure.task is not None and has_joined_tasks)
-        or (failure.pool_call is not None and failure.pool_call.parent in joined)
-        or not joined.isdisjoint(_reached(failure.pool_call))
-    ]
+    catching_callers = {caller for failure in seen for caller in _callers_reached(failure.pool_call)}
+    has_read_failed_task = any(_has_failed(failure.task) for failure in seen)
+
+    def is_sibling_of_seen(failure: Failure) -> bool:
+        if failure.task is not None and has_read_failed_task:
+            return True
+        if failure.pool_call is not None and failure.pool_call.parent in catching_callers:
+            return True
+        return not catching_callers.isdisjoint(_callers_reached(failure.pool_call))
+
+    return [failure for failure in failures if failure in seen or is_sibling_of_seen(failure)]
 
 
-def _reached(call: threads.PoolCall | None) -> Iterator[threads.PoolCall | None]:
+def _has_failed(task: asyncio.Task[Any] | None) -> bool:
+    """Call this only for a task whose error has been read, if it has one, because exception() marks it as read."""
+    return task is not None and task.done() and not task.cancelled() and task.exception() is not None
+
+
+def _callers_reached(call: threads.PoolCall | None) -> Iterator[threads.PoolCall | None]:
     """Yield the callers to which an error has risen through nested pool calls. None stands for the job's own thread."""
     while call is not None and call.has_raised:
         call = call.parent

@@ -1,4 +1,9 @@
-"""What workflows and chains do when the engine calls them. See `jobs/hooks.py`."""
+"""
+What workflows and chains do when the engine calls them. See `jobs/hooks.py`.
+
+In an `EndedJob`, the state "waiting" means that only the run has ended, and the job will run again. A *compensation* is a
+job that `on_cancel()` has registered, and a *successor* is the job that `restart()` enqueues.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ def check_members(batch: int, jobs: Sequence[NewJob]) -> None:
 
 
 def abandoned(ids: Sequence[int]) -> dict[int, int]:
-    """Return the children whose workflow has ended or moved on."""
+    """Return {child: ancestor} for the dead letters that a bulk retry skips, because no workflow needs them any more."""
     return children.abandoned(ids)
 
 
@@ -53,7 +58,7 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
 
 
 def successors(ids: Collection[int]) -> dict[int, int]:
-    """Return the latest job of the series of each job that has restarted."""
+    """Return {id: latest job of its series} for the jobs that have restarted, so that cancelling can follow them."""
     return advancing.latest_jobs(ids)
 
 
@@ -75,14 +80,15 @@ def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
 
     Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
     """
-    count, pending = 0, [list(parents)]
-    while pending:
-        ids = children.of_parents(pending.pop())
+    count = 0
+    parent_chunks = [list(parents)]
+    while parent_chunks:
+        ids = children.of_parents(parent_chunks.pop())
         for start in range(0, len(ids), operations.MAX_DISCARDS_PER_TRANSACTION):
             chunk = ids[start : start + operations.MAX_DISCARDS_PER_TRANSACTION]
             outcome = operations.cancel(chunk, force=force, children=False)
-            count += len(outcome.settled) + len(outcome.marked)
-            pending.append(chunk)
+            count += len(outcome.settled) + len(outcome.marked)  # A running job is only marked with the request.
+            parent_chunks.append(chunk)
     return count
 
 

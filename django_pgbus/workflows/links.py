@@ -85,10 +85,13 @@ def hides_result(document: str) -> bool:
         chain = chain_in(document)
         if chain is None or not chain.remaining or not chain.remaining[0].takes_result:
             return False
-        shown = masked_arguments(chain.remaining[0], None)
+        arguments = masked_arguments(chain.remaining[0], result=None)
     except InvalidPayload:
         return True
-    return shown is None or shown[0][0] is MASK
+    if arguments is None:
+        return True
+    args, _ = arguments
+    return args[0] is MASK
 
 
 def masked_arguments(link: Link, result: Any) -> tuple[list[Any], dict[str, Any]] | None:
@@ -101,7 +104,7 @@ def masked_arguments(link: Link, result: Any) -> tuple[list[Any], dict[str, Any]
         return None
     try:
         args, kwargs = decode(link.payload, typed=False)
-        return masked(task, [result] * link.takes_result + args, kwargs)
+        return masked(task, [result, *args] if link.takes_result else args, kwargs)
     except (TypeError, ValueError):
         return None
 
@@ -109,7 +112,7 @@ def masked_arguments(link: Link, result: Any) -> tuple[list[Any], dict[str, Any]
 def _link(stored: dict[str, Any]) -> Link:
     # Unknown fields are ignored, because a newer release may write additional ones during a rolling deploy.
     link = Link(**{name: stored[name] for name in Link._fields if name in stored})
-    match link:
+    match link:  # The pattern has the types of Link's fields, in their order.
         case (str(), str(), int(), str(), str(), bool(), bool(), float() | int() | None, float() | int() | None):
             return link
     raise TypeError("A field of the link has the wrong type.")

@@ -3,6 +3,8 @@
 
 The step `name` stores the highest primary key and the number of rows. The steps `name:1`, `name:2` and so on store the
 same for their chunk. No stored value depends on `size`, or on rows that are still there.
+
+A stored key is a list with one item per column, because a primary key can be composite.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ def each(
     loop = _Loop(current_run("each"), name, queryset, func, size, atomic=atomic)
     for step_name, work in loop.steps():
         loop.advance(step(step_name, work, atomic=atomic))
-    return loop.done
+    return loop.rows_done
 
 
 async def aeach(
@@ -58,11 +60,11 @@ async def aeach(
     loop = _Loop(current_run("aeach"), name, queryset, func, size, atomic=atomic)
     for step_name, work in loop.steps():
         loop.advance(await astep(step_name, work, atomic=atomic))
-    return loop.done
+    return loop.rows_done
 
 
 class _Span(TypedDict):
-    """The stored value of a step: the highest key of some rows, with one item per column, and their number."""
+    """The stored value of a step: the highest key of some rows, or None if the queryset was empty, and their number."""
 
     last: list[Any] | None
     rows: int
@@ -74,52 +76,61 @@ class _Loop:
     def __init__(
         self, run: WorkflowRun, name: str, queryset: QuerySet[Any], func: Callable[..., Any], size: int, *, atomic: bool
     ) -> None:
-        self.run, self.name, self.func, self.size, self.atomic = run, name, func, size, atomic
+        self.run = run
+        self.name = name
+        self.func = func
+        self.size = size
+        self.atomic = atomic
         self.fields = queryset.model._meta.pk_fields
         self.columns = [field.attname for field in self.fields]
         # Read from the database for writes, because the loop would never return to a row that a replica lacked.
         self.queryset = queryset.using(queryset.select_for_update().db).order_by(*self.columns)
-        self.last: list[Any] | None = None
-        self.end: list[Any] | None = None
-        self.done = self.total = 0
+        self.last_key: list[Any] | None = None
+        self.end_key: list[Any] | None = None  # the highest key when the loop began
+        self.rows_done = 0
+        self.total_rows = 0
         self.has_checked_limit = False
 
     def steps(self) -> Iterator[tuple[str, Callable[[], Any]]]:
         """Yield the name and function of each step. The caller passes the step's value to `advance()`."""
         yield self.name, self._measure
         number = 0
-        while self.last != self.end:
+        while self.last_key != self.end_key:
             number += 1
             yield f"{self.name}:{number}", self._run_chunk
 
     def advance(self, span: _Span) -> None:
         """Move past a finished step, and report the progress."""
-        if self.end is None:
-            self.end, self.total = span["last"], span["rows"]
+        if self.end_key is None:  # This is the first step, which measures the queryset.
+            self.end_key = span["last"]
+            self.total_rows = span["rows"]
         else:
-            self.last, self.done = span["last"], self.done + span["rows"]
-        report_progress(self.done, self.done if self.last == self.end else max(self.done, self.total), self.name)
+            self.last_key = span["last"]
+            self.rows_done += span["rows"]
+        # Rows may have been added or deleted since they were counted.
+        total = self.rows_done if self.last_key == self.end_key else max(self.rows_done, self.total_rows)
+        report_progress(self.rows_done, total, self.name)
 
     def _measure(self) -> _Span:
         with self.run.bookkeeping(only_outages=True):
             key = self.queryset.values_list(*self.columns).last()
             if key is None:
                 return _Span(last=None, rows=0)
-            return _Span(last=self._stored(key), rows=self.queryset.count())
+            return _Span(last=self._to_stored_key(key), rows=self.queryset.count())
 
     def _run_chunk(self) -> _Span | Awaitable[_Span]:
-        assert self.end is not None
-        rest = self.queryset.filter(pk__lte=self._key(self.end))
-        if self.last is not None:
-            rest = rest.filter(pk__gt=self._key(self.last))
+        assert self.end_key is not None
+        rest = self.queryset.filter(pk__lte=self._from_stored_key(self.end_key))
+        if self.last_key is not None:
+            rest = rest.filter(pk__gt=self._from_stored_key(self.last_key))
         with self.run.bookkeeping(only_outages=True):
             self._require_enough_steps(rest)
-            found = list(rest[: self.size])
-        rows = list({row.pk: row for row in found}.values())  # A join can repeat a row.
+            fetched_rows = list(rest[: self.size])
+        rows = list({row.pk: row for row in fetched_rows}.values())  # A join can repeat a row.
         # `func` may change the list, and delete() clears a row's key, so read both first.
-        span = _Span(last=self.end, rows=len(rows))
-        if len(found) == self.size:
-            span["last"] = self._stored([getattr(rows[-1], column) for column in self.columns])
+        span = _Span(last=self.end_key, rows=len(rows))
+        if len(fetched_rows) == self.size:  # A shorter chunk is the last, and reaches to the end.
+            span["last"] = self._to_stored_key([getattr(rows[-1], column) for column in self.columns])
         if not rows:
             return span
         if self.atomic:
@@ -127,12 +138,16 @@ class _Loop:
                 result = self.func(rows)
         else:
             result = self.func(rows)
-        return _after(result, span) if inspect.isawaitable(result) else span
+        return _span_after(result, span) if inspect.isawaitable(result) else span
 
     def _require_enough_steps(self, rest: QuerySet[Any]) -> None:
-        """Check at a run's first chunk, since `size` may be new, and at the job's last step, since rows may be new."""
+        """
+        Raise WorkflowError if the remaining rows need more steps than the job has left.
+
+        They are counted at a run's first chunk, since `size` may be new, and at the job's last step, since rows may be new.
+        """
         steps = self.run.steps_left + 1  # including the running one
-        may_exceed = steps == 1 or (not self.has_checked_limit and self.total - self.done > steps * self.size)
+        may_exceed = steps == 1 or (not self.has_checked_limit and self.total_rows - self.rows_done > steps * self.size)
         self.has_checked_limit = True
         if may_exceed and (rows := rest.count()) > steps * self.size:
             raise WorkflowError(
@@ -141,11 +156,11 @@ class _Loop:
                 "raise that setting, or split the rows among several jobs."
             )
 
-    def _stored(self, key: Sequence[Any]) -> list[Any]:
+    def _to_stored_key(self, key: Sequence[Any]) -> list[Any]:
         """Convert a key as Django's serializers do, which also covers binary and custom fields."""
         return [_serialized(field, value) for field, value in zip(self.fields, key, strict=True)]
 
-    def _key(self, stored: list[Any]) -> Any:
+    def _from_stored_key(self, stored: list[Any]) -> Any:
         values = tuple(field.to_python(value) for field, value in zip(self.fields, stored, strict=True))
         return values if len(values) > 1 else values[0]
 
@@ -153,10 +168,11 @@ class _Loop:
 def _serialized(field: Any, value: Any) -> Any:
     while field.is_relation:
         field = field.target_field
+    # value_to_string() expects a model instance, so a namespace stands in for one.
     return value if is_protected_type(value) else field.value_to_string(SimpleNamespace(**{field.attname: value}))
 
 
-async def _after(work: Awaitable[object], span: _Span) -> _Span:
+async def _span_after(work: Awaitable[object], span: _Span) -> _Span:
     await work
     return span
 
@@ -169,16 +185,23 @@ def _has_other_ordering(queryset: QuerySet[Any]) -> bool:
     meta = queryset.model._meta
     # The key is unique, so terms after its last field change nothing.
     for term, field in zip(query.order_by, meta.pk_fields, strict=False):
-        names = ["pk", field.attname]
-        if not (field.is_relation and field.related_model._meta.ordering):  # Its name would select that ordering.
-            names.append(field.name)
-        inherited = field
-        while inherited.is_relation and inherited.remote_field.parent_link:
-            inherited = inherited.target_field
-            names.append(inherited.attname)
+        names = _ordering_names(field)
         if not any(term in (name, F(name), F(name).asc()) for name in names):
             return True
     return False
+
+
+def _ordering_names(field: Any) -> list[str]:
+    """Return the names by which order_by() can refer to a field of the primary key."""
+    names = ["pk", field.attname]
+    # The plain name of a relation selects the related model's default ordering, if that has one.
+    if not (field.is_relation and field.related_model._meta.ordering):
+        names.append(field.name)
+    # With multi-table inheritance, the keys of the parent models have the same value.
+    while field.is_relation and field.remote_field.parent_link:
+        field = field.target_field
+        names.append(field.attname)
+    return names
 
 
 def _require_arguments(name: str, queryset: object, func: object, size: object, *, atomic: bool) -> None:
@@ -196,7 +219,7 @@ def _require_arguments(name: str, queryset: object, func: object, size: object, 
         getattr(expression, "contains_over_clause", False) for expression in (query.where, *query.annotations.values())
     )
     subquery = "Select the rows with filter(pk__in=...) instead."
-    for is_found, what, remedy in (
+    for applies, what, remedy in (
         (query.is_sliced, "a slice", "Limit the rows with filter() instead."),
         (query.combinator, f"{query.combinator}()", subquery),
         (query.distinct_fields, "distinct() on fields", subquery),
@@ -206,7 +229,7 @@ def _require_arguments(name: str, queryset: object, func: object, size: object, 
         (not query.default_cols, "values() or values_list()", "Use only() to load fewer columns."),
         (query.select_for_update and not atomic, "select_for_update() outside a transaction", "Pass atomic=True."),
     ):
-        if is_found:
+        if applies:
             raise WorkflowError(
                 f"each({name!r}) reads model instances in chunks, ordered by primary key, but the queryset uses {what}. "
                 f"{remedy}"

@@ -58,19 +58,20 @@ def post(
     Only a message with an id takes a lock, on its row of `pgbus_workflow_message_ids`.
     """
     retention = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
-    end = retention if expires is None else expires
-    at, seconds = (end, None) if isinstance(end, datetime) else (None, end)
+    expiry = retention if expires is None else expires
     message = {
         "key": key,
         "tenant": tenant,
         "value": value,
-        "at": at,
-        "seconds": seconds,
+        "at": expiry if isinstance(expiry, datetime) else None,
+        "seconds": None if isinstance(expiry, datetime) else expiry,
         "is_default": expires is None,
     }
     if id is None:
         return bool(mailbox_sql.POST.count(**message))
-    id_key = reserved_key(f"{owner}:{key}") if (owner := tenant_keys.owner(tenant)) else key
+    # Two tenants may use the same key and id, so the id is stored under a key that includes its owner.
+    owner = tenant_keys.owner(tenant)
+    id_key = reserved_key(f"{owner}:{key}") if owner else key
     return bool(mailbox_sql.POST_ONCE.count(**message, id=id, id_key=id_key, retention=retention))
 
 
@@ -88,6 +89,7 @@ def clear(key: str) -> None:
 def purge_expired(bookmark: Bookmark | None = None) -> int:
     """Delete unread messages that have expired, and return how many. Locks: workflow_messages (skipping)."""
     keys = [row.key for row in next_batch(mailbox_sql.PURGE_EXPIRED, bookmark, limit=MAX_ROWS)]
+    # Messages that pgbus sent to itself are not reported.
     if count := sum(not key.startswith(RESERVED_PREFIX) for key in keys):
         signals.workflow_messages_expired.send_robust(sender=None, count=count)
     return len(keys)
@@ -106,7 +108,10 @@ def note_tenant(job: int, key: str, tenant: str | None) -> None:
 
 def waiting_tenant(job: int, key: str) -> str | None:
     """Return the tenant that `note_tenant()` has stored, or None."""
-    return mailbox_sql.WAITING_TENANT.row(job=job, key=key).tenant if tenant_keys.owner(None) else None
+    if not tenant_keys.owner(None):  # The project has no tenants.
+        return None
+    tenant: str | None = mailbox_sql.WAITING_TENANT.row(job=job, key=key).tenant
+    return tenant
 
 
 def end_wait(run: Delivery) -> None:
@@ -116,10 +121,10 @@ def end_wait(run: Delivery) -> None:
 
 def message_ages(job: int, keys: Collection[str]) -> dict[str, float]:
     """Return the age in seconds of each key's oldest unexpired message for a job. Keys without one are left out."""
-    return {key: age for (_, key), age in _ages([(job, key) for key in keys]).items()}
+    return {key: age for (_, key), age in _ages_by_job_and_key([(job, key) for key in keys]).items()}
 
 
-def _ages(waits: Sequence[tuple[int, str]]) -> dict[tuple[int, str], float]:
+def _ages_by_job_and_key(waits: Sequence[tuple[int, str]]) -> dict[tuple[int, str], float]:
     if not waits:
         return {}
     rows = mailbox_sql.KEYS_WITH_MESSAGES.rows(ids=[id for id, _ in waits], keys=[key for _, key in waits])
@@ -128,7 +133,7 @@ def _ages(waits: Sequence[tuple[int, str]]) -> dict[tuple[int, str], float]:
 
 def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
     """Return the sleepers whose key has an unexpired message."""
-    ages = _ages([(sleeper.id, sleeper.key) for sleeper in sleepers])
+    ages = _ages_by_job_and_key([(sleeper.id, sleeper.key) for sleeper in sleepers])
     return [sleeper for sleeper in sleepers if (sleeper.id, sleeper.key) in ages]
 
 

@@ -1,18 +1,26 @@
-"""The statements for workflow messages, and for the waits of the jobs that expect them."""
+"""
+The statements for workflow messages, and for the waits of the jobs that expect them.
+
+A *wait* is the row that says that a suspended job expects a message with a key. It is *stale* once the job no longer sleeps
+with the wait's delivery number. A message or wait is *checked* once the sweep has found no counterpart for it.
+
+Some forms only steer the planner:
+
+- A key is matched with `BETWEEN key AND key` and named in ORDER BY. With `=`, the planner may read the table in id order
+  and filter it, if its statistics say that one key is very common.
+- If a table seems empty, the planner may look for an id by reading the whole index on (key, id). So ids are matched in the
+  same way, and a locked row is found again by `ctid`. That misses a row which was updated during the statement, so
+  statements that must not skip a row name its key instead.
+- `OFFSET 0` keeps a subquery a lookup for each row, and `IS TRUE` keeps a condition from selecting an index.
+- `CASE ... END IS NOT NULL` is a plain condition. The planner expects nearly all rows to pass it, so it keeps reading in
+  index order instead of sorting.
+"""
 
 from django_pgbus.postgres import Statement
-
-# A key is matched with `BETWEEN key AND key` and named in ORDER BY. With `=`, the planner may read the table in id order
-# and filter it, if its statistics say that one key is very common.
-#
-# If a table seems empty, the planner may look for an id by reading the whole index on (key, id). So ids are matched in the
-# same way, and a locked row is found again by `ctid`. That misses a row which was updated during the statement, so
-# statements that must not skip a row name its key instead.
 
 
 def _reaches(sender: str, receiver: str) -> str:
     """Return whether a message of one tenant is for a receiver of another. NULL on either side matches any tenant."""
-    # The planner expects nearly all rows to pass IS NOT NULL, so it keeps reading in index order instead of sorting.
     return f"CASE WHEN {sender} IS NOT NULL AND {sender} <> {receiver} THEN NULL ELSE true END IS NOT NULL"
 
 
@@ -27,6 +35,7 @@ def _tenant_of(wait: str) -> str:
 
 # Whether the job of the row `wait` is still in the sleep that the row was written for. Every claim increments the
 # delivery number, so a wait that has become stale stays stale, and cannot shorten a later sleep or retry backoff.
+# A job with a concurrency limit sleeps among the parked jobs, with a `due_at`.
 IS_ASLEEP = """(
     EXISTS (SELECT FROM pgbus_delayed AS job WHERE job.id = wait.job_id AND job.delivery = wait.delivery OFFSET 0)
     OR EXISTS (
@@ -42,8 +51,11 @@ def _is_awaited(message: str, *, by: str = "true") -> str:
     """
     Return whether a message outlasts its default expiry, because an unfinished job has waited for it since before then.
 
-    Waking a job deletes its wait, so only its step shows this. A job that sleeps for something else has left that step.
-    `by` is a further condition on that step, which is the row `receiver`.
+    Waking a job deletes its wait, so only its waiting step, the row `receiver`, shows this. `by` is a further condition
+    on that row.
+
+    The coalesce() decides whether the job can still receive the message. If it is asleep, one of its waits must have the
+    key, or else it has left that step. Otherwise it must only be unfinished or a dead letter.
     """
     return f"""({message}.has_default_expiry AND EXISTS (
         SELECT
@@ -70,11 +82,12 @@ def _is_awaited(message: str, *, by: str = "true") -> str:
 
 
 def _is_unexpired(message: str, *, for_job: str) -> str:
-    """Return whether a job can still receive a message. `_reaches()` explains the form of the condition."""
+    """Return whether a message has not expired, or is kept beyond its expiry for this job."""
     is_awaited = _is_awaited(message, by=f"receiver.job_id = {for_job}")
     return f"CASE WHEN {message}.expires_at > statement_timestamp() OR {is_awaited} THEN true END IS NOT NULL"
 
 
+# The message expires `at` a time or after `seconds`. The other of the two is NULL.
 POST = Statement(
     sql="""
     INSERT INTO pgbus_workflow_messages (key, tenant, value, has_default_expiry, sent_at, expires_at)
@@ -85,7 +98,7 @@ POST = Statement(
 
 # Store a message unless its key and id are known. The insert of the id waits for an open transaction that has sent the
 # same id, and goes ahead if that rolls back. The id is kept for the retention, and for as long as the message can be.
-# `id_key` includes the id's owner. An id that is stored under the plain key has none, and counts for every tenant.
+# The row count is 0 for a duplicate.
 POST_ONCE = Statement(
     sql="""
     WITH message AS (
@@ -96,11 +109,14 @@ POST_ONCE = Statement(
         SELECT %(id_key)s::text, %(id)s::text,
                greatest(message.expires_at, statement_timestamp() + make_interval(secs => %(retention)s::float8))
         FROM message
+        -- With tenants, `id_key` includes the id's owner. An id that is stored under the plain key has none, and counts
+        -- for every tenant.
         WHERE %(id_key)s::text = %(key)s::text OR (
             SELECT expires_at > statement_timestamp()
             FROM pgbus_workflow_message_ids
             WHERE key = %(key)s::text AND message_id = %(id)s::text
         ) IS NOT TRUE
+        -- An id that has expired, but is not purged yet, can be used again.
         ON CONFLICT (key, message_id) DO UPDATE
         SET expires_at = excluded.expires_at
         WHERE known.expires_at <= statement_timestamp()
@@ -148,6 +164,8 @@ CLEAR = Statement(
     locks=("workflow_messages",),
 )
 
+# For each pair of a job and a key, returns the `age` in seconds of the oldest message that the job could receive. A pair
+# without such a message has no row.
 KEYS_WITH_MESSAGES = Statement(
     sql=f"""
     SELECT wanted.job_id, wanted.key, extract(epoch FROM statement_timestamp() - oldest.sent_at)::float8 AS age
@@ -164,6 +182,8 @@ KEYS_WITH_MESSAGES = Statement(
     """
 )
 
+# Deletes the next expired messages, except those that are kept for a job. Here and in PURGE_IDS, `reached` is a row's
+# expiry in seconds since 1970. The sweep passes it back as `after`, to continue behind the rows that it has deleted.
 PURGE_EXPIRED = Statement(
     sql=f"""
     DELETE FROM pgbus_workflow_messages AS message
@@ -201,7 +221,8 @@ PURGE_IDS = Statement(
 
 # --- Waits ----------------------------------------------------------------------------------------------
 
-# The wait of a sleep has no key, so the sweep has nothing to check.
+# Stores one wait per job, in place of any earlier one. The wait of a sleep has no key, so it is checked from the start.
+# `concurrent` lists the jobs that have further waits.
 RECORD_WAITS = Statement(
     sql="""
     INSERT INTO pgbus_workflow_waits (job_id, delivery, step, key, checked, concurrent)
@@ -247,7 +268,9 @@ END_EARLIER_WAIT = Statement(
     locks=("workflow_waits",),
 )
 
-# For each address, read up to `most` waits of each table, oldest job first. A job can appear more than once.
+# For each address, read up to `most` waits of each table, oldest job first. A job can appear more than once. An address
+# is the key and tenant of some messages. `is_certain` is false if those have a tenant, but the waiting step has none
+# stored, so that the job may turn out to be another tenant's.
 FIND_WAITS = Statement(
     sql=f"""
     SELECT wait.job_id, wait.delivery, wait.key, wanted.tenant, {IS_ASLEEP} AS is_asleep,
@@ -321,6 +344,7 @@ END_WAITS = Statement(
 
 # --- The sweep ------------------------------------------------------------------------------------------
 
+# Whether the job of the step `receiver` still has a wait, which waking it would have deleted.
 _NOT_WOKEN = """
     SELECT true
     FROM pgbus_workflow_waits AS pending

@@ -19,7 +19,7 @@ UNREAD: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the numbers of suspended workflows and unread messages."""
+    """Set both metrics with one query, which stops counting at a limit."""
     counts = stats.counts()
     for kind, count in counts.waiting.items():
         readings.set(WAITING, count, kind)

@@ -20,7 +20,7 @@ T = TypeVar("T")
 RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
 # If so many rounds of those tries lose the connection although the server answers, the write itself is the cause.
 MAX_SUSPECT_ROUNDS: Final = 2
-RENEWAL_SECONDS: Final = 10.0
+RENEWAL_SECONDS: Final = 10.0  # how long a run waits for the heartbeat after an outage
 RENEWAL_POLL_SECONDS: Final = 0.05
 
 
@@ -31,35 +31,44 @@ def with_reconnects(call: Callable[[], T], on_error: Callable[[Exception], None]
         try:
             return call()
         except Exception as error:
-            is_lost = is_connection_loss(error)
+            is_disconnected = is_connection_loss(error)
             # Reconnecting would destroy the transaction of a TestCase.
             if connection.in_atomic_block or not is_temporary(error):
                 raise
             on_error(error)
-        if is_lost:
+        if is_disconnected:
             connection.close()
         time.sleep(delay)
     return call()
 
 
-def until_stored(write: Callable[[], T], job: Delivery, is_leaving: Callable[[], bool]) -> T:
-    """Like `with_reconnects()`, but also outlast a long lock or outage, because giving up would lose a finished step."""
-    began = time.monotonic()
+def until_stored(write: Callable[[], T], job: Delivery, is_stopped: Callable[[], bool]) -> T:
+    """
+    Like `with_reconnects()`, but also outlast a long lock or outage, because giving up would lose a finished step.
+
+    `is_stopped` tells whether the worker is stopping the job for good. The job's timeout is paused meanwhile.
+    """
+    began_at = time.monotonic()
     suspect_rounds = 0
     with timeouts.paused():
         while True:
             try:
-                stored = with_reconnects(write, on_error=partial(shortages.note_failed_write, since=began))
+                stored = with_reconnects(write, on_error=partial(shortages.note_failed_write, since=began_at))
             except Exception as error:
-                may_pass = is_temporary(error) and not shortages.behind(error)
-                is_late = time.monotonic() >= began + MAX_BUSY_SECONDS
-                if not may_pass or is_late or is_leaving() or connections[database()].in_atomic_block:
+                # A shortage, such as a full disk, postpones the job instead, and the step runs again.
+                if not is_temporary(error) or shortages.behind(error):
                     raise
-                suspect_rounds = suspect_rounds + 1 if is_connection_loss(error) and _is_reachable() else 0
+                is_late = time.monotonic() >= began_at + MAX_BUSY_SECONDS
+                if is_late or is_stopped() or connections[database()].in_atomic_block:
+                    raise
+                if is_connection_loss(error) and _is_reachable():
+                    suspect_rounds += 1
+                else:
+                    suspect_rounds = 0
                 if suspect_rounds >= MAX_SUSPECT_ROUNDS:
                     raise
             else:
-                _wait_for_renewal(job, is_leaving)
+                _wait_for_renewal(job, is_stopped)
                 return stored
 
 
@@ -73,8 +82,8 @@ def _is_reachable() -> bool:
     return connection.is_usable()  # A pooler accepts connections while its server is down.
 
 
-def _wait_for_renewal(job: Delivery, is_leaving: Callable[[], bool]) -> None:
+def _wait_for_renewal(job: Delivery, is_stopped: Callable[[], bool]) -> None:
     """Give the heartbeat time to reconnect too, because the next step would end a run whose lease is overdue."""
     deadline = time.monotonic() + RENEWAL_SECONDS
-    while aborting.may_be_lost(job) and not is_leaving() and time.monotonic() < deadline:
+    while aborting.may_be_lost(job) and not is_stopped() and time.monotonic() < deadline:
         time.sleep(RENEWAL_POLL_SECONDS)

@@ -11,7 +11,7 @@ from contextvars import ContextVar
 from typing import Final
 
 UNFINISHED_STEP: Final = "(unfinished asyncio task)"
-# How long each run in a row waits after its last workflow call.
+# The *patience*: how long each run in a row waits after its last workflow call.
 SECONDS: Final = (60.0, 120.0, 240.0, 480.0, 960.0, 1920.0, 3600.0)
 # The seconds until the next run. They grow faster than the patience, so that an endless task costs ever less.
 DELAYS: Final = (15.0, 60.0, 240.0, 960.0, 3840.0, 15360.0, 61440.0, 86400.0)

@@ -2,7 +2,8 @@
 Count the attempts of a step with `max_attempts`, and wait between them.
 
 The count and the end of the backoff are a row of their own, a waiting sleep, which exists only until the step has an
-outcome. The step's own row would not do, because a worker of 0.2.0 takes any such row for an outcome.
+outcome. Its value is {"failures": count}. The step's own row would not do, because a worker of 0.2.0 takes any such row for
+an outcome.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     earlier = run.steps.get(row_name)
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
     is_last = failures >= max_attempts
+    # A feature such as a circuit breaker can excuse the failure, which then uses none of the step's attempts.
     if delivery.constraints is not None and load(delivery).policy.retries(error):
         answers = hooks.grant_uncounted_retry(delivery, error, may_retry=True, is_last=is_last)
         if uncounted_retry := next(filter(None, answers), None):
@@ -47,12 +49,13 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     if is_last or (delay := _delay(run, error, failures)) is None:
         run.exhausted.add(name)
         return
-    run.allow_again(row_name)
+
+    run.allow_again(row_name)  # An async step can fail several times in one run.
     run.register(row_name, "sleep", earlier)
 
     def replace_row() -> None:
         with transaction.atomic(using=database()), bounded():
-            run.forget(row_name)
+            run.forget(row_name)  # An existing row would keep its first due time.
             run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
 
     with_reconnects(replace_row)
@@ -66,6 +69,7 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
     if not runnable.policy.retries(error):
         return None
     invocation = Invocation(replace(run.delivery, attempts=failures), runnable, time.monotonic())
+    # The backoff function gets the job's TaskResult, which is built from a copy of the delivery.
     runnable.open(invocation, "")
     subject = runnable.result_or_event_of(invocation)
     return backoff.delay(

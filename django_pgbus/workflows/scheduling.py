@@ -1,15 +1,24 @@
 """
 Coordinate the async workflow calls of one run, so that concurrent code takes the same path in every run.
 
-- Outcomes are handed back one at a time, in the order that `history.py` gives. A race keeps its winner.
-- A wait is *parked*: it does not return. Once the run has nothing else to do, it is suspended at all parked waits, and
-  the job's main task is cancelled. No `return_exceptions=True` can collect that. Until then, a wait can end in place.
-- Work outside steps delays that suspension only as long as `patience.py` allows. The job then runs again by itself.
-- Concurrent waits end one at a time, in the order in which they became ready, so a race's loser takes no message.
-- A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
-  If an unstored error caused it, and that error does not recur, the cancellation is deleted and the job runs again.
-  The cancellation of an `agather()` is kept.
-- A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
+A *wait* is a call that cannot end yet, such as asleep(). Each call that has not returned is in one of four states:
+
+    active                 It is running its step, or reading or storing the step's row.
+    awaiting its turn      It has its *outcome*, a value or an error. The code gets outcomes one at a time, in the order
+                           that `history.py` gives, so a race keeps its winner.
+    pending                It is a wait. While the run is *busy* with other work, pending waits end in place, one at a time
+                           and in the order in which they became *ready*, so a race's loser takes no message.
+    awaiting cancellation  It replays a step that an earlier run cancelled, and so waits to be cancelled again.
+
+Once only pending waits are left, the scheduler *halts* the run at all of them, which decides that the job is suspended. It
+then *unwinds* the job's code by cancelling the job's *main task*, which no `return_exceptions=True` can collect. Other tasks
+of the job keep the run busy only while its *patience* lasts (see `patience.py`). The job then runs again by itself.
+
+A cancellation is a step's outcome like an error. A thread cannot be cancelled, however. A step that finishes anyway returns
+its value, and the next `await` is cancelled instead.
+
+`run.py` explains the states of the run itself. It is *stopped* by the worker, *ended* once its function has returned or
+raised, and *over* if it is halted, stopped or ended.
 """
 
 from __future__ import annotations
@@ -24,7 +33,8 @@ import time
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from asgiref.sync import sync_to_async
 from django.db import Error
@@ -44,9 +54,10 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 POLL_SECONDS: Final = 0.005
+FAST_POLL_SECONDS: Final = 0.001
 # Iterations of the event loop in which an outcome reaches the code that awaits it. Each nested task takes two.
 SETTLE_ITERATIONS: Final = 12
-# How often a run that is still busy looks for the messages of its parked waits. It also looks after each step.
+# How often a run that is still busy looks for the messages of its pending waits. It also looks after each step.
 MAILBOX_POLL_SECONDS: Final = 0.5
 # Of two waits that became ready before the run began, the first gets its lead to work alone, up to this limit.
 MAX_LEAD_SECONDS: Final = 60.0
@@ -62,40 +73,71 @@ class StepCancelled(BaseException):
         self.after = after
 
 
+class Unwinding(Enum):
+    """How the scheduler has begun to unwind the job's code after a halt."""
+
+    NOT_BEGUN = auto()
+    BY_CANCELLING_MAIN_TASK = auto()  # The run withdraws this request when it ends, and raises the halt instead.
+    BY_RAISING_IN_WAITS = auto()
+
+
+class _Choice(NamedTuple):
+    """The monotonic times at which a pending wait became ready, and at which the scheduler let it end."""
+
+    ready_at: float
+    chosen_at: float
+
+
 @dataclass(eq=False, slots=True, repr=False)
 class AsyncCall:
-    """One call of an async workflow function that has not returned."""
+    """One call of an async workflow function that has not returned. Its times are monotonic."""
 
     run: WorkflowRun
     name: str
     task: asyncio.Task[Any]
-    seen: list[Failure] = field(default_factory=list)  # the errors that its caller may know of
-    # The error that its caller is handling. The step begins in another task, which does not see it.
-    handling: BaseException | None = field(default_factory=sys.exception)
-    has_begun: bool = False
-    failure: Failure | None = None  # its own error, until the caller gets that
-    cancelled: asyncio.CancelledError | None = None
-    gate: asyncio.Future[None] | None = None  # what the call awaits while it is parked or waits for its turn
-    awaited: AwaitedStep | None = None
-    due: float = math.inf  # the monotonic time at which the wait is over
-    sent_at: float | None = None  # when its message was sent: infinite if it has none, None before the first look
     may_wait: bool = False  # False for astep(), whose function can take long
-    has_rivals: bool = False  # whether it may end only once the scheduler has chosen it
+    has_begun: bool = False  # A cancellation is stored only if `WorkflowRun.begin()` has accepted the step.
+    seen_failures: list[Failure] = field(default_factory=list)  # other steps' errors that its caller may know of
+    # The step begins in another task, where sys.exception() does not show what the caller is handling.
+    handled_error: BaseException | None = field(default_factory=sys.exception)
+    failure: Failure | None = None  # its own error, until the caller gets that
+    cancelled: asyncio.CancelledError | None = None  # caught, and not yet passed on to the caller
+    gate: asyncio.Future[None] | None = None  # what the call awaits while it is pending or awaits its turn
+
+    # These apply to a wait.
+    awaited: AwaitedStep | None = None
+    due_at: float = math.inf
+    sent_at: float | None = None  # when its message was sent: infinite if it has none, None before the first look
+    has_rivals: bool = False  # Another wait may have been ready earlier, so this one ends only once it is chosen.
+
+    @property
+    def is_at_closed_gate(self) -> bool:
+        """Return False once the gate is opened, cancelled or given an error, although the call's task has yet to resume."""
+        return self.gate is not None and not self.gate.done()
+
+    def open_gate(self) -> None:
+        """Resume the call's task, unless a cancellation or a halt already does."""
+        if self.gate is not None and not self.gate.done():
+            self.gate.set_result(None)
 
     async def shielded(self, work: Awaitable[T], *, always: bool = False) -> T:
-        """Await `work` to its end, and only note a cancellation. Unless `always`, give up if the job is taken away."""
-        pending = asyncio.ensure_future(work)
+        """
+        Await `work` to its end, and only note a cancellation.
+
+        Unless `always`, give up if the worker stops the run. A cancelled job does not, as it can still store its steps.
+        """
+        future = asyncio.ensure_future(work)
         while True:
             try:
-                return await asyncio.shield(pending)
+                return await asyncio.shield(future)
             except asyncio.CancelledError as error:
                 self.cancelled = error
-                if pending.cancelled() or (not always and self.run.is_stopped and not self.run.is_cancelled):
-                    pending.cancel()
+                if future.cancelled() or (not always and self.run.is_stopped and not self.run.is_cancelled):
+                    future.cancel()
                     raise
 
     async def pause(self, until: Awaitable[object]) -> None:
-        """Await `until`, or note a cancellation."""
+        """Await `until`. A cancellation ends the pause, but is raised only when the scheduler passes it on."""
         try:
             await until
         except asyncio.CancelledError as error:
@@ -109,299 +151,388 @@ class Scheduler:
     """The async calls that one run makes in one event loop."""
 
     def __init__(self, run: WorkflowRun) -> None:
-        internals.has(*internals.ASYNCIO)  # Each use has a fallback, which must not be silent.
+        # This reports private names that asyncio has dropped. Each use has a fallback, which must not be silent.
+        internals.has(*internals.ASYNCIO)
         self._run = run
-        self._main = main_task.get()
-        self._active: dict[AsyncCall, None] = {}  # the calls that are working on their outcome, oldest first
-        self._ready: set[AsyncCall] = set()  # the calls that wait for their turn
-        self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # the same calls, as a heap
-        self._arrivals = itertools.count()
-        self._held: set[AsyncCall] = set()  # replays that wait for their cancellation
-        self._parked: dict[AsyncCall, None] = {}
-        self._dealer: asyncio.Task[None] | None = None
-        self._watcher: asyncio.Task[None] | None = None
-        self._unparked: set[AsyncCall] = set()  # the calls that may be waits, and are neither parked nor finished
+        self._main_task = main_task.get()  # None if a sync job has started this event loop
         self._started_at = self._last_call_at = time.monotonic()
-        self._last_choice = (-math.inf, -math.inf)  # when the last chosen wait became ready, and when it was chosen
-        self._next_look = 0.0  # the monotonic time at which to look for messages
-        self._is_dealing = False  # whether an outcome is on its way to the code
-        self._has_interrupted = self.has_cancelled_main = False
+        self.unwinding = Unwinding.NOT_BEGUN
+
+        # The calls by state. The dicts serve as ordered sets.
+        self._active: dict[AsyncCall, None] = {}
+        self._awaiting_turn: set[AsyncCall] = set()
+        self._pending: dict[AsyncCall, None] = {}
+        self._awaiting_cancellation: set[AsyncCall] = set()
+
+        self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # a heap of (turn, arrival, call)
+        self._arrivals = itertools.count()
+        self._turn_giver: asyncio.Task[None] | None = None  # runs `_give_turns()` while calls await their turn
+        self._is_giving_turn = False  # An outcome is on its way to the code, and is not held back for a late step.
+
+        self._watcher: asyncio.Task[None] | None = None  # runs `_watch_waits()` while calls are pending
+        self._waits_in_progress: set[AsyncCall] = set()  # the calls with `may_wait` that are not pending
+        self._last_choice = _Choice(ready_at=-math.inf, chosen_at=-math.inf)
+        self._next_look_at = 0.0  # when to look for the messages of pending waits
 
     async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]], *, may_wait: bool) -> T:
         """Return the result of `attempt`, which runs the step `name`. A wait may be attempted several times."""
-        run, task = self._run, asyncio.current_task()
+        run = self._run
+        task = asyncio.current_task()
         assert task is not None
-        call, cancels = AsyncCall(run, name, task, may_wait=may_wait), task.cancelling()
+        call = AsyncCall(run, name, task, may_wait=may_wait)
         self._active[call] = None
         if may_wait:
-            self._unparked.add(call)
+            self._waits_in_progress.add(call)
         run.history.begin(name)
         token = current_call.set(call)
         try:
-            if cancels or len(self._active) > 1 or self._ready or self._parked or run.failures:
-                await call.pause(_settle())  # An error that nothing catches ends the run before this step begins.
-            call.seen = self._seen_failures()
-            call.has_rivals = may_wait and self._has_company(call)
-            try:
-                value = await self._attempt_until_ended(call, attempt)
-            except Exception:
-                await self._hand_back(call)
-                if call.failure is None:
-                    run.failures.append(Failure(already_stored, task=task, pool_call=None))
-                raise
-            if (after := run.late_cancellation(name)) is not None:
-                await self._await_cancellation(call, after)
-            await self._hand_back(call)
-            return value
+            return await self._outcome_in_turn(call, attempt)
         except asyncio.CancelledError:
-            call.failure = run.cancellation(name) if call.has_begun else None
+            call.failure = run.failure_for_cancellation(name) if call.has_begun else None
             raise
         finally:
             current_call.reset(token)
-            run.errors[name] = None if sys.exception() is call.handling else sys.exception()
+            # If this call raises nothing, sys.exception() is still the error that its caller is handling.
+            run.async_errors[name] = None if sys.exception() is call.handled_error else sys.exception()
             self._active.pop(call, None)
-            self._unparked.discard(call)
-            self._next_look, self._last_call_at = 0.0, time.monotonic()
-            run.hand_back(name, is_new_error=call.failure is not None)
+            self._waits_in_progress.discard(call)
+            self._next_look_at = 0.0  # The step may have sent the message of a pending wait.
+            self._last_call_at = time.monotonic()
+            run.take_turn(name, is_new_error=call.failure is not None)
             if call.failure is not None:
                 run.failures.append(call.failure)
+
+    async def _outcome_in_turn(self, call: AsyncCall, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+        run = self._run
+        if call.task.cancelling() or self._has_concurrent_calls() or run.failures:
+            # Let an error that nothing catches end the run before this step begins, which would store it for good.
+            await call.pause(_let_tasks_react())
+        call.seen_failures = self._seen_failures()
+        call.has_rivals = call.may_wait and not self._is_alone(call)
+
+        try:
+            value = await self._attempt_until_ended(call, attempt)
+        except Exception:
+            await self._await_turn(call)
+            if call.failure is None:  # The error needs no storing, for example because it is replayed.
+                run.failures.append(Failure(already_stored, task=call.task, pool_call=None))
+            raise
+
+        stored = run.known_steps.get(call.name)
+        if stored is not None and stored.late_cancellation is not None:
+            # The step first finished despite a cancellation, and the code may have reacted to that.
+            await self._await_cancellation(call, stored.late_cancellation)
+        await self._await_turn(call)
+        return value
 
     async def _attempt_until_ended(self, call: AsyncCall, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
         run = self._run
         while True:
             try:
                 return await attempt(call)
-            except StepCancelled as earlier:
-                await self._await_cancellation(call, earlier.after)
+            except StepCancelled as cancellation:
+                await self._await_cancellation(call, cancellation.after)
                 if call.cancelled is None:
                     message = f"The step {call.name!r} was cancelled in an earlier run, so it is not run again."
                     raise TimeoutError(message) from None
             except asyncio.CancelledError:
                 raise
             except BaseException as error:
-                if run.delivery.halt is None and isinstance(error, StepPending):
-                    call.awaited, call.due = error.wait, time.monotonic() + error.seconds
-                elif run.has_ended:
+                if not run.is_halted and isinstance(error, StepPending):  # The call is a wait.
+                    call.awaited = error.wait
+                    call.due_at = time.monotonic() + error.seconds
+                elif run.has_ended:  # The task has outlived the job's function.
                     raise asyncio.CancelledError from None
-                elif run.delivery.halt is None or self._has_interrupted:
+                elif not run.is_halted or self.unwinding is not Unwinding.NOT_BEGUN:
                     raise
-            await self._park(call)
+                # Otherwise the run is halted. The code could collect that error, so the call waits to be unwound.
+            await self._stay_pending(call)
             run.allow_again(call.name)
 
-    def _has_company(self, call: AsyncCall) -> bool:
-        has_other_calls = len(self._active) > 1 or self._ready or self._parked or self._held
-        return bool(has_other_calls) or any(task is not call.task for task in self._other_tasks())
+    def _has_concurrent_calls(self) -> bool:
+        """Return whether there is a call besides the asking one, which is active. Replayed cancellations do not count."""
+        return len(self._active) > 1 or bool(self._awaiting_turn or self._pending)
+
+    def _is_alone(self, call: AsyncCall) -> bool:
+        if self._has_concurrent_calls() or self._awaiting_cancellation:
+            return False
+        return all(task is call.task for task in self._other_tasks())
 
     def _seen_failures(self) -> list[Failure]:
+        # Asking about the error of a pool call can block, so `WorkflowRun.begin()` does that in its thread.
         return seen_among([failure for failure in list(self._run.failures) if failure.pool_call is None])
 
     # --- replaying a cancellation ---------------------------------------------------------------------
 
     async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
-        """Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue."""
-        expected_at = busy_at = time.monotonic() + after
-        run, may_not_recur = self._run, self._run.was_cancelled_by_unstored_error(call.name)
+        """
+        Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue.
+
+        If an error that is not stored caused the cancellation and does not recur, the step gets another run instead.
+        """
+        run = self._run
+        expected_at = extended_at = time.monotonic() + after
+        may_not_recur = run.was_cancelled_by_unstored_error(call.name)
         del self._active[call]
-        self._held.add(call)
+        self._awaiting_cancellation.add(call)
         try:
-            while call.cancelled is None and time.monotonic() < max(expected_at, busy_at) + CANCEL_GRACE_SECONDS:
+            while call.cancelled is None and time.monotonic() < max(expected_at, extended_at) + CANCEL_GRACE_SECONDS:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
-                late_by, is_calm = time.monotonic() - expected_at, not (self._active or self._is_dealing)
-                if call.cancelled is None and is_calm and not self._working_tasks():
-                    self._expire_next_timeout(after)
-                elif may_not_recur and is_calm and late_by > 0 and not self._has_patience(self._working_tasks()):
-                    break
+                late_by = time.monotonic() - expected_at
+                steps_are_idle = not (self._active or self._is_giving_turn)
+                if call.cancelled is None and steps_are_idle and not self._working_tasks():
+                    self._expire_next_timeout(within=after)
+                elif may_not_recur and steps_are_idle and late_by > 0 and not self._has_patience(self._working_tasks()):
+                    break  # The tasks that still work may be endless.
                 elif not run.is_over and (may_not_recur or run.history.insists_on(call.name, late_by)):
-                    busy_at = time.monotonic()
+                    extended_at = time.monotonic()  # The other work may yet lead to the cancellation.
         finally:
-            self._held.discard(call)
+            self._awaiting_cancellation.discard(call)
             self._active[call] = None
         if may_not_recur and call.cancelled is None:
-            if not run.is_over:
-                names = [
-                    async_call.name
-                    for async_call in (call, *self._held)
-                    if run.was_cancelled_by_unstored_error(async_call.name)
-                ]
-                # Halt first, so that no step begins in between. The next run loads a history without them.
-                run.set_halt(StepPending(0.0, AwaitedStep(step=call.name)))
-                await call.shielded(sync_to_async(run.forget)(*names))
-            await self._park(call)  # Until the halt unwinds the job's code.
+            await self._run_again_without_cancellations(call)
 
-    def _expire_next_timeout(self, within: float) -> None:
+    async def _run_again_without_cancellations(self, call: AsyncCall) -> None:
+        """Delete the awaited cancellations that an unstored error caused, and suspend the job without a delay."""
+        run = self._run
+        if not run.is_over:
+            names = [replay.name for replay in (call, *self._awaiting_cancellation)]
+            names = [name for name in names if run.was_cancelled_by_unstored_error(name)]
+            # Halt first, so that no step begins in between. The next run loads a history without them.
+            run.set_halt(StepPending(seconds=0.0, wait=AwaitedStep(step=call.name)))
+            await call.shielded(sync_to_async(run.forget)(*names))
+        await self._stay_pending(call)  # Until the halt unwinds the job's code.
+
+    def _expire_next_timeout(self, *, within: float) -> None:
         """
-        End the job's next `asyncio.timeout()` now, since nothing else can happen before it.
+        End the job's next `asyncio.timeout()` now if it is due `within` seconds, and no other timer comes before it.
 
         Otherwise each run would sit through all earlier timeouts again, as it does if the loop hides its timers.
         """
         loop = asyncio.get_running_loop()
         timers = self._timers()
-        limits = [timer for timer in timers if isinstance(getattr(timer._callback, "__self__", None), asyncio.Timeout)]
-        polls_end = loop.time() + POLL_SECONDS
-        first = min((timer for timer in timers if timer in limits or timer.when() > polls_end), default=None)
-        if first is not None and first in limits and polls_end < first.when() <= polls_end + within:
-            first._callback.__self__.reschedule(polls_end)
+        timeouts = [
+            timer for timer in timers if isinstance(getattr(timer._callback, "__self__", None), asyncio.Timeout)
+        ]
+        # Other timers that end by the next poll are ignored, since the calls that await a cancellation poll with them.
+        next_poll_at = loop.time() + POLL_SECONDS
+        first = min((timer for timer in timers if timer in timeouts or timer.when() > next_poll_at), default=None)
+        if first is not None and first in timeouts and next_poll_at < first.when() <= next_poll_at + within:
+            first._callback.__self__.reschedule(next_poll_at)
 
     def _timers(self) -> list[Any]:
         """Return the job's timers, as far as the event loop shows them."""
-        return [
-            timer
-            for timer in getattr(asyncio.get_running_loop(), "_scheduled", ())
-            if not timer.cancelled() and self._main is not None and timer._context.get(main_task) is self._main
-        ]
+        if self._main_task is None:
+            return []
+        timers = getattr(asyncio.get_running_loop(), "_scheduled", ())
+        return [timer for timer in timers if not timer.cancelled() and timer._context.get(main_task) is self._main_task]
 
-    # --- handing outcomes back in order ---------------------------------------------------------------
+    # --- returning outcomes in order ------------------------------------------------------------------
 
-    async def _hand_back(self, call: AsyncCall) -> None:
-        """Wait for the call's turn. If its task was cancelled meanwhile, pass that on to the task's next `await`."""
-        turn = self._run.turn_of(call.name) or self._run.history.last_turn()
+    async def _await_turn(self, call: AsyncCall) -> None:
+        history = self._run.history
+        turn = self._run.turn_of(call.name) or history.last_turn()
         del self._active[call]
-        if self._active or self._dealer is not None or not self._run.history.allows(call.name, turn, None):
-            self._ready.add(call)
+        # A call that is alone and next in the history needs no task to give it its turn.
+        if self._active or self._turn_giver is not None or not history.is_next(call.name, turn, may_call_a_step=None):
+            self._awaiting_turn.add(call)
             heapq.heappush(self._turns, (turn, next(self._arrivals), call))
-            self._is_dealing = True
-            self._dealer = self._dealer or asyncio.create_task(self._deal())
-        while call in self._ready:
+            self._is_giving_turn = True
+            self._turn_giver = self._turn_giver or asyncio.create_task(self._give_turns())
+        while call in self._awaiting_turn:
             call.gate = asyncio.get_running_loop().create_future()
             await call.pause(call.gate)
         if call.cancelled is not None:
-            # As in sync code, a cancelled job gets the value of a stored step, so that it reaches the next aon_cancel().
-            goes_on = self._run.is_cancelled and call.failure is None and self._has_outcome(call)
-            has_two_outcomes = call.failure is not None and not self._has_outcome(call)  # Only one can be stored.
-            if (self._run.is_stopped and not goes_on) or self._run.has_ended or has_two_outcomes:
-                raise call.cancelled
-            asyncio.get_running_loop().call_soon(self._cancel_again, call, call.task.cancelling())
+            self._pass_cancellation_on(call, call.cancelled)
 
-    def _has_outcome(self, call: AsyncCall) -> bool:
-        return (stored := self._run.known_steps.get(call.name)) is not None and stored.finished_at is not None
+    def _pass_cancellation_on(self, call: AsyncCall, cancellation: asyncio.CancelledError) -> None:
+        """Either raise the cancellation in place of the call's outcome, or repeat it at the task's next `await`."""
+        run = self._run
+        stored = run.known_steps.get(call.name)
+        has_stored_outcome = stored is not None and stored.finished_at is not None
+        # As in sync code, a cancelled job gets the value of a stored step, so that it reaches the next aon_cancel().
+        keeps_value = run.is_cancelled and call.failure is None and has_stored_outcome
+        if run.has_ended or (run.is_stopped and not keeps_value):
+            raise cancellation
+        if call.failure is not None and not has_stored_outcome:
+            raise cancellation  # The step has both failed and been cancelled, and only one outcome can be stored.
+        asyncio.get_running_loop().call_soon(self._cancel_again, call, call.task.cancelling())
 
     def _cancel_again(self, call: AsyncCall, requests: int) -> None:
         """Cancel the call's task, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
         if call.task.cancelling() >= requests > 0:
             self._run.remember_late_cancellation(call.name)
             if not call.task.done():
-                call.task.uncancel()
+                call.task.uncancel()  # The same request is repeated, so the task's count must not grow.
                 call.task.cancel()
 
-    async def _deal(self) -> None:
+    async def _give_turns(self) -> None:
         main_task.set(None)  # This task's timers are not the job's.
-        run = self._run
         try:
             while self._turns:
                 turn, _, call = self._turns[0]
-                self._is_dealing = run.is_over or self._is_next(call, turn)
-                if not self._is_dealing:
-                    await asyncio.sleep(0.001 if self._active else POLL_SECONDS)
+                # A run that is over begins no step, so an outcome would wait in vain for an earlier one.
+                self._is_giving_turn = self._run.is_over or self._is_next(call, turn)
+                if not self._is_giving_turn:
+                    await asyncio.sleep(FAST_POLL_SECONDS if self._active else POLL_SECONDS)
                     continue
                 heapq.heappop(self._turns)
-                self._ready.remove(call)
-                _open(call)
-                await _settle()
+                self._awaiting_turn.remove(call)
+                call.open_gate()
+                await _let_tasks_react()
         finally:
-            self._dealer, self._is_dealing = None, False
-            while self._ready:  # The loop is closing.
-                _open(self._ready.pop())
+            self._turn_giver = None
+            self._is_giving_turn = False
+            while self._awaiting_turn:  # Calls are left only if the event loop is closing.
+                self._awaiting_turn.pop().open_gate()
             self._turns.clear()
 
     def _is_next(self, call: AsyncCall, turn: tuple[float, float]) -> bool:
-        return self._run.history.allows(call.name, turn, self._may_call_a_step, self._is_contended)
+        return self._run.history.is_next(call.name, turn, self._may_call_a_step, self._is_contended)
 
     def _is_contended(self) -> bool:
         """
         Return whether the job's tasks only wait for locks or queues, which a replay may reach in another order.
 
-        Beside a task that waits for a lock, other work counts only for a time, since it may be an endless task.
+        The task whose outcome is held back may hold such a lock, so the replay then stops insisting on the stored order.
         """
-        places = set(map(blocked_in, tasks := self._working_tasks()))
-        is_locked_out = bool(places - {None, "Event.wait", "Queue.get"}) and not self._has_patience(tasks)
-        return not self._active and (is_locked_out or (None not in places and bool(places - {"Event.wait"})))
+        if self._active:
+            return False
+        tasks = self._working_tasks()
+        methods = {
+            blocked_in(task) for task in tasks
+        }  # such as "Lock.acquire", or None for a task that does other work
+        lock_methods = methods - {None, "Event.wait", "Queue.get"}
+        # Beside a task that waits for a lock, other work counts only for a time, since it may be an endless task.
+        if lock_methods and not self._has_patience(tasks):
+            return True
+        # Otherwise all tasks must be blocked. Events alone do not count, because no task holds an event.
+        return None not in methods and bool(methods - {"Event.wait"})
 
     def _may_call_a_step(self) -> bool:
         """Return whether a task could reach another step while all outcomes are held back."""
-        if self._active or self._held or self._run.in_flight or self._main is None:
+        if self._active or self._awaiting_cancellation or self._run.in_flight:
             return True
+        if self._main_task is None:  # The job's tasks cannot be told from others.
+            return True
+        if not self._other_tasks():
+            return False
+        # A task that only awaits other tasks can still be woken by a timer, such as that of asyncio.wait().
         hides_timers = not hasattr(asyncio.get_running_loop(), "_scheduled")
-        return bool(self._other_tasks() and (hides_timers or self._working_tasks() or self._timers()))
+        return bool(hides_timers or self._working_tasks() or self._timers())
 
-    # --- waiting together -----------------------------------------------------------------------------
+    # --- ending waits in place ------------------------------------------------------------------------
 
-    async def _park(self, call: AsyncCall) -> None:
+    async def _stay_pending(self, call: AsyncCall) -> None:
         """Return only if the wait's time passes, or its message arrives, while the run is still busy."""
         if call.cancelled is not None:
             raise call.cancelled
         del self._active[call]
-        self._unparked.discard(call)
-        self._parked[call] = call.sent_at = None
+        self._waits_in_progress.discard(call)
+        self._pending[call] = None
+        call.sent_at = None  # The watcher has yet to look for its message.
         self._last_call_at = time.monotonic()
         call.gate = asyncio.get_running_loop().create_future()
-        self._watcher = self._watcher or asyncio.create_task(self._watch())
+        self._watcher = self._watcher or asyncio.create_task(self._watch_waits())
         try:
             await call.gate
         finally:
-            del self._parked[call]
+            del self._pending[call]
             call.gate = None
         self._active[call] = None
 
-    async def _watch(self) -> None:
+    async def _watch_waits(self) -> None:
         main_task.set(None)  # This task's timers are not the job's.
-        run = self._run
         try:
-            await _settle()
-            while self._parked and not run.has_ended:
-                has_rivals = any(call.has_rivals for call in self._parked)
-                has_chosen = not run.is_over and (has_rivals or self._is_busy()) and await self._choose_wait()
-                if not has_chosen and await self._stays_idle():
-                    await self._interrupt()
+            await _let_tasks_react()
+            while self._pending and not self._run.has_ended:
+                if not await self._may_end_a_wait() and await self._stays_idle():
+                    await self._halt_and_unwind()
                 await asyncio.sleep(POLL_SECONDS)
         finally:
             self._watcher = None
 
-    async def _choose_wait(self) -> bool:
-        """Let the parked wait that became ready first try to end. Return False if none is ready."""
-        if not self._unparked:
-            await _settle()  # The last winner's code may cancel the other waits.
-            await self._look_for_messages()
-        now, calls = time.monotonic(), [call for call in self._parked if call.gate and not call.gate.done()]
-        if self._unparked or any(call.sent_at is None for call in calls):
-            return True
-        if not (ready := {call: at for call in calls if (at := self._ready_at(call)) <= now}):
+    async def _may_end_a_wait(self) -> bool:
+        """
+        Let the pending wait that became ready first try to end, unless it is too early to choose.
+
+        Return False if no wait can end in this run for now, so that the run may be suspended.
+        """
+        if self._run.is_over:
             return False
-        first, history = min(ready, key=ready.__getitem__), self._run.history
-        if self._is_busy():
-            last_ready_at, chosen_at = self._last_choice
-            has_lead = now - chosen_at < min(ready[first] - last_ready_at, MAX_LEAD_SECONDS)
-            if (has_lead and max(ready.values()) < self._started_at) or not self._is_next(first, history.last_turn()):
-                return True
-        self._last_choice, first.has_rivals = (ready[first], now), False
+        # A wait without rivals has already tried to end, so an idle run need not look for its message again.
+        if not any(call.has_rivals for call in self._pending) and not self._is_busy():
+            return False
+
+        if not self._waits_in_progress:
+            await _let_tasks_react()  # The last winner's code may cancel the other waits.
+            await self._look_for_messages()
+        now = time.monotonic()
+        calls = [call for call in self._pending if call.is_at_closed_gate]
+        if self._waits_in_progress or any(call.sent_at is None for call in calls):
+            return True  # A wait whose state is not known yet may have been ready first.
+
+        ready_at = {call: moment for call in calls if (moment := self._ready_at(call)) <= now}
+        if not ready_at:
+            return False
+        first = min(ready_at, key=lambda call: ready_at[call])
+        if self._is_busy() and self._must_follow_other_work(first, ready_at, now):
+            return True
+
+        self._last_choice = _Choice(ready_at=ready_at[first], chosen_at=now)
+        first.has_rivals = False
         if first.may_wait:
-            self._unparked.add(first)
-        _open(first)
+            self._waits_in_progress.add(first)
+        first.open_gate()
         return True
 
+    def _must_follow_other_work(self, first: AsyncCall, ready_at: dict[AsyncCall, float], now: float) -> bool:
+        """Return whether the earliest ready wait must stay pending, because a punctual run would do other work first."""
+        # Say a message came a minute before a deadline, and the worker was late for both. The code after the message
+        # would have had that minute to cancel the deadline's wait, so it gets the same lead now.
+        lead = min(ready_at[first] - self._last_choice.ready_at, MAX_LEAD_SECONDS)
+        if now - self._last_choice.chosen_at < lead and max(ready_at.values()) < self._started_at:
+            return True
+        # A new outcome comes after all stored ones.
+        return not self._is_next(first, self._run.history.last_turn())
+
     async def _look_for_messages(self) -> None:
-        now, calls = time.monotonic(), list(self._parked)
-        looked_at = self._next_look - MAILBOX_POLL_SECONDS
-        if now < self._next_look and not any(call.sent_at is None or looked_at < call.due <= now for call in calls):
+        """Set `sent_at` of each pending wait, if it is time for another look."""
+        now = time.monotonic()
+        calls = list(self._pending)
+        last_look_at = self._next_look_at - MAILBOX_POLL_SECONDS
+        # A new wait needs a look at once. So does one that has just become due, since a message may have beaten it.
+        is_urgent = any(call.sent_at is None or last_look_at < call.due_at <= now for call in calls)
+        if now < self._next_look_at and not is_urgent:
             return
-        self._next_look, ages = now + MAILBOX_POLL_SECONDS, {}
-        if keys := {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}:
+        self._next_look_at = now + MAILBOX_POLL_SECONDS
+
+        keys = {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}
+        ages: dict[str, float] = {}  # key: the seconds since its oldest message was sent
+        if keys:
             with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
                 ages = await sync_to_async(mailbox.message_ages)(self._run.delivery.id, set(keys.values()))
         now = time.monotonic()
         for call in calls:
-            call.sent_at = now - ages.get(keys.get(call, ""), -math.inf)
+            key = keys.get(call)
+            call.sent_at = now - ages[key] if key in ages else math.inf
 
     def _ready_at(self, call: AsyncCall) -> float:
-        """Return the monotonic time from which a parked wait could have ended."""
-        due, step = call.due, self._run.known_steps.get(call.name)
+        """Return the monotonic time from which a pending wait could have ended."""
+        due_at = call.due_at
+        step = self._run.known_steps.get(call.name)
+        # `call.due_at` is never before the call became pending, but the row shows how long ago a deadline passed.
+        # A gather also waits for its next check of the children, which is not in its row.
         if step is not None and step.kind != "gather" and step.due_in is not None:
-            due = step.read_at + step.due_in  # `call.due` is never before the call was parked.
-        return min(due, math.inf if call.sent_at is None else call.sent_at)
+            due_at = step.read_at + step.due_in
+        return min(due_at, math.inf if call.sent_at is None else call.sent_at)
+
+    # --- suspending the run ---------------------------------------------------------------------------
 
     async def _stays_idle(self) -> bool:
         """Return whether only waits are left. A task that ends wakes the one that awaits it some iterations later."""
         iterations = SETTLE_ITERATIONS if self._other_tasks() else 0
-        while self._parked and not (self._run.has_ended or self._is_busy()):
+        while self._pending and not (self._run.has_ended or self._is_busy()):
             if not iterations:
                 return True
             iterations -= 1
@@ -409,100 +540,116 @@ class Scheduler:
         return False
 
     def _is_busy(self) -> bool:
-        """Return whether the run can make progress without any of its parked waits ending."""
-        is_halted = self._run.delivery.halt is not None
-        if self._active or self._dealer or self._run.in_flight or (self._held and not is_halted):
+        """Return whether the run can make progress without any of its pending waits ending."""
+        is_halted = self._run.is_halted
+        if self._active or self._turn_giver or self._run.in_flight or (self._awaiting_cancellation and not is_halted):
             return True
-        if is_halted and not self._has_interrupted:
+        if is_halted and self.unwinding is Unwinding.NOT_BEGUN:  # No step can begin, so other work is pointless.
             return False
-        if any(call.gate is None or call.gate.done() for call in self._parked):
+        if not all(call.is_at_closed_gate for call in self._pending):  # A wait is about to resume.
             return True
+        tasks = self._working_tasks()
         if is_halted:  # Only the cleanup of the cancelled main task is left.
-            return any(task is self._main and not blocked_in(task) for task in self._working_tasks())
-        return bool(tasks := self._working_tasks()) and self._has_patience(tasks)
+            return any(task is self._main_task and not blocked_in(task) for task in tasks)
+        return bool(tasks) and self._has_patience(tasks)
 
     def _has_patience(self, tasks: list[asyncio.Task[Any]]) -> bool:
         """Return whether the run still waits for these working tasks before it is suspended."""
-        run, now = self._run, time.monotonic()
+        run = self._run
+        now = time.monotonic()
+        # The test helpers run one job at a time, so nothing is likely to free tasks that await a lock, event or queue.
         if patience.in_test.get() and all(map(blocked_in, tasks)) and not self._timers():
             return now < self._last_call_at + patience.BLOCKED_IN_TEST_SECONDS
-        timeout_at = run.delivery.started_at + (load(run.delivery).policy.timeout or math.inf) * patience.TIMEOUT_SHARE
-        return now < min(self._last_call_at + patience.after(run.unfinished_runs, patience.SECONDS), timeout_at)
+        job_timeout = load(run.delivery).policy.timeout or math.inf
+        shortly_before_timeout = run.delivery.started_at + job_timeout * patience.TIMEOUT_SHARE
+        patience_ends_at = self._last_call_at + patience.after(run.unfinished_runs, patience.SECONDS)
+        return now < min(patience_ends_at, shortly_before_timeout)
 
     def _working_tasks(self) -> list[asyncio.Task[Any]]:
-        return [task for task in self._other_tasks() if is_working(task, self._main)]
+        return [task for task in self._other_tasks() if is_working(task, self._main_task)]
 
     def _other_tasks(self) -> list[asyncio.Task[Any]]:
-        """Return the job's tasks, without those that this scheduler keeps waiting."""
-        if self._main is None:
+        """Return the job's tasks, without the scheduler's own and those that it keeps waiting."""
+        main = self._main_task
+        if main is None:
             return []
-        waiting = {self._dealer, self._watcher, *(call.task for call in (*self._parked, *self._held, *self._ready))}
-        return [
-            task for task in asyncio.all_tasks() - waiting if task is self._main or main_task_of(task) is self._main
-        ]
+        waiting_calls = (*self._pending, *self._awaiting_cancellation, *self._awaiting_turn)
+        excluded = {self._turn_giver, self._watcher, *(call.task for call in waiting_calls)}
+        return [task for task in asyncio.all_tasks() - excluded if task is main or main_task_of(task) is main]
 
-    async def _interrupt(self) -> None:
-        """Suspend the run at the parked waits, unless it is already halted, and unwind the job's code."""
-        run, main = self._run, self._main
-        if run.postponed is not None and not run.is_stopped:
-            # Its step must run again without waiting for these waits, and the cancellations it caused must not be stored.
-            run.set_halt(run.postponed)
-        if run.delivery.halt is None and (seen := self._seen_failures()):
+    async def _halt_and_unwind(self) -> None:
+        """Halt the run at the pending waits, unless it is already halted, and unwind the job's code."""
+        run = self._run
+        if run.postponed_by is not None and not run.is_stopped:
+            # A step has raised an error such as Snooze. That step must run again without waiting for these waits, and the
+            # cancellations that its error caused must not be stored.
+            run.set_halt(run.postponed_by)
+        if not run.is_halted and (failures := self._seen_failures()):
             try:
-                await sync_to_async(run.store_failures)(seen)
+                await sync_to_async(run.store_failures)(failures)
             except BaseException as error:
                 run.set_halt(error)
-            return  # The job's code may have moved on meanwhile.
-        if run.delivery.halt is None:
-            waits = [(call.due - time.monotonic(), call.awaited) for call in self._parked if call.awaited]
-            if self._working_tasks():
-                run.has_unfinished_task = True
-                waits.append(
-                    (patience.after(run.unfinished_runs, patience.DELAYS), AwaitedStep(step=patience.UNFINISHED_STEP))
-                )
-            waits.sort(key=lambda wait: wait[0])
-            # A sleep comes first, because it must end before anything but a message can move the job.
-            first, *others = sorted((wait for _, wait in waits), key=lambda awaited_step: bool(awaited_step.key))
-            awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((wait.step, wait.key) for wait in others))
-            run.set_halt(StepPending(max(waits[0][0], 0.0), awaited))
-        assert run.delivery.halt is not None
-        is_first, self._has_interrupted = not self._has_interrupted, True
-        calls = [call for call in self._parked if call.task is main]
-        if is_first and not calls and main is not None and main.get_loop() is asyncio.get_running_loop():
-            self.has_cancelled_main = main.cancel()
-            return
+            return  # The job's code may have moved on meanwhile, so the watcher checks again whether the run is idle.
+        if not run.is_halted:
+            self._halt_at_pending_waits()
+        self._unwind()
+
+    def _halt_at_pending_waits(self) -> None:
+        run = self._run
+        waits = [(call.due_at - time.monotonic(), call.awaited) for call in self._pending if call.awaited]
+        if self._working_tasks():  # The run's patience has ended. An extra sleep gives those tasks another run.
+            run.has_unfinished_task = True
+            delay = patience.after(run.unfinished_runs, patience.DELAYS)
+            waits.append((delay, AwaitedStep(step=patience.UNFINISHED_STEP)))
+        shortest_delay = min(seconds for seconds, _ in waits)
+
+        # The earliest sleep, which has no key, comes first: it must end before anything but a message can move the job.
+        steps_by_delay = [step for _, step in sorted(waits, key=lambda wait: wait[0])]
+        first, *others = sorted(steps_by_delay, key=lambda step: bool(step.key))
+        awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((wait.step, wait.key) for wait in others))
+        run.set_halt(StepPending(max(shortest_delay, 0.0), awaited))
+
+    def _unwind(self) -> None:
+        """Make the job's function end. The watcher calls this again for as long as waits stay pending."""
+        halt = self._run.delivery.halt
+        assert halt is not None
+        main = self._main_task
+        waits_of_main_task = [call for call in self._pending if call.task is main]
+        if self.unwinding is Unwinding.NOT_BEGUN:
+            self.unwinding = Unwinding.BY_RAISING_IN_WAITS
+            # If the main task itself is in a wait, no asyncio.gather() stands in between that could collect the halt.
+            if not waits_of_main_task and main is not None and main.get_loop() is asyncio.get_running_loop():
+                if main.cancel():
+                    self.unwinding = Unwinding.BY_CANCELLING_MAIN_TASK
+                return
         # Without a main task to cancel, or if that has caught the cancellation, raise in the waits themselves.
-        for call in calls or self._parked:
+        for call in waits_of_main_task or self._pending:
             if call.gate is not None and not call.gate.done():
-                call.gate.set_exception(run.delivery.halt)
+                call.gate.set_exception(halt)
 
     # --- the end of the run ---------------------------------------------------------------------------
 
     async def drain(self) -> None:
         """Wait until the steps in flight are stored, and cancel the waits. If the worker stops the job, cancel both."""
-        cancelled: set[asyncio.Task[Any] | None] = {asyncio.current_task()}
-        interruption = None
-        while self._active or self._ready or self._held or self._parked:
-            is_stopped = interruption is not None or self._run.is_stopped
-            for call in itertools.chain(self._parked, self._held, self._active if is_stopped else ()):
-                if call.task not in cancelled:
-                    cancelled.add(call.task)
+        # Each task is cancelled only once, and never the one that drains.
+        spared_tasks: set[asyncio.Task[Any] | None] = {asyncio.current_task()}
+        own_cancellation = None
+        while self._active or self._awaiting_turn or self._awaiting_cancellation or self._pending:
+            is_stopped = own_cancellation is not None or self._run.is_stopped
+            for call in itertools.chain(self._pending, self._awaiting_cancellation, self._active if is_stopped else ()):
+                if call.task not in spared_tasks:
+                    spared_tasks.add(call.task)
                     call.task.cancel()
             try:
-                await asyncio.sleep(0.001 if is_stopped or not self._active else POLL_SECONDS)
+                await asyncio.sleep(FAST_POLL_SECONDS if is_stopped or not self._active else POLL_SECONDS)
             except asyncio.CancelledError as error:
-                interruption = error
+                own_cancellation = error
         if self._watcher is not None:
             self._watcher.cancel()
-        if interruption is not None:
-            raise interruption
+        if own_cancellation is not None:
+            raise own_cancellation
 
 
-def _open(call: AsyncCall) -> None:
-    if call.gate is not None and not call.gate.done():
-        call.gate.set_result(None)
-
-
-async def _settle() -> None:
+async def _let_tasks_react() -> None:
     for _ in range(SETTLE_ITERATIONS):
         await asyncio.sleep(0)

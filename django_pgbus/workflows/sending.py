@@ -41,11 +41,11 @@ def send(
 def send_in(tenant: str | None, key: str, value: Any, *, expires: object = None, id: object = None) -> bool:
     """Send a message as if this tenant were selected. This is internal."""
     require_key(key)
-    end = None if expires is None else checked_time(expires, "expires")
-    if isinstance(end, float) and end <= 0:
+    expiry = None if expires is None else checked_time(expires, "expires")
+    if isinstance(expiry, float) and expiry <= 0:
         raise ValueError(f"expires must be positive, got {short_repr(expires)}. Use None for the default retention.")
-    text = None if id is None else _id_text(id)
-    is_new = mailbox.post(key, encode_value(value, "value"), end, text, tenant)
+    id_text = None if id is None else _id_text(id)
+    is_new = mailbox.post(key, encode_value(value, "value"), expiry, id_text, tenant)
     if is_new:
         waking.wake_after_commit([key], tenant)
     return is_new

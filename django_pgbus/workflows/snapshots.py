@@ -2,8 +2,17 @@
 Copy the objects that are attached to a step's error into a value that can be stored, and rebuild them.
 
 Nothing is pickled. An object is stored as the path of its class and its attributes, and is rebuilt without its constructor.
-A stored value is a *node*: a plain value, a list or dict of nodes, or a dict whose `TAG` key gives its kind. Nodes are
-stored data: add new kinds, but never change one.
+A stored value is a *node*: a plain value, a list or dict of nodes, or a dict whose `TAG` key gives its kind:
+
+    bytes, str, float   "value": Base64 for the first two, or the text of a float that JSON lacks
+    class, enum         "classes", the paths of a class and its bases; for an enum also the member's "name" and "value"
+    object              "classes", "attributes", the "items" of its built-in base, and "local" if it cannot be imported
+    error               "classes", "attributes", "args" (or a group's "message" and "group"), its "str" and "cause"
+    self                a reference to the error that contains it
+    unstored            "classes", and the "reason" why the value was left out. It is rebuilt as an `Unstored`.
+
+An object or unstored value also has "true", which says that all instances of its class are truthy. Nodes are stored data:
+add new kinds, but never change one.
 """
 
 from __future__ import annotations
@@ -47,6 +56,7 @@ _SECRET: Final = re.compile(
 )
 # Objects with these attribute names hold credentials and pools. `obj` is the subject of an AttributeError.
 _CLIENT: Final = re.compile(r"_*(client|conn|connection|obj|pool|request[eo]r|session)")
+# Of an object with one of these names, only the method and the URL are stored, because a request carries credentials.
 _REQUEST: Final = re.compile(r"_*(next_?)?(req|request|request_info)|_next")
 _REQUEST_ATTRIBUTES: Final = frozenset({"method", "url"})
 
@@ -73,7 +83,8 @@ class Unstored:
     """
 
     def __init__(self, path: str, node: dict[str, Any]) -> None:
-        self.__path, self.__node = path, node
+        self.__path = path
+        self.__node = node
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
@@ -116,25 +127,30 @@ class Snapshot:
     """Converts the values of one error to nodes, until `size` bytes or `MAX_NODES` values are used up."""
 
     def __init__(self, size: int) -> None:
-        self._size, self._nodes = size, MAX_NODES
-        self._ancestors: list[object] = []
+        self._bytes_left = size  # The costs that are subtracted from it are estimates of the JSON's length.
+        self._nodes_left = MAX_NODES
+        self._ancestors: list[object] = []  # the values that contain the current one, outermost first
 
     def node(self, value: Any, name: object = None, *, is_secret: bool = False) -> Any:
         """Return the node for a value. `name` is the attribute, key or header under which it was found."""
         kind = type(value)
         if value is None or kind is bool:
-            self._size -= 6
+            self._bytes_left -= 6
             return value
-        name = name.decode("latin-1") if isinstance(name, bytes) else name if isinstance(name, str) else ""
+        if isinstance(name, bytes):
+            name = name.decode("latin-1")
+        elif not isinstance(name, str):
+            name = ""
         if kind is list and name.endswith("password") and not isinstance(self._ancestors[-1], MultiValueDict):
-            name = ""  # These are the validation errors of a password field.
+            name = ""  # These are the validation errors of a password field. In a MultiValueDict, they are its values.
         if is_secret or _SECRET.fullmatch(name) or (_CLIENT.fullmatch(name) and kind not in (*_SCALARS, dict, list)):
             return self._unstored(value, "it may hold a secret")
+        # An error can contain itself, as a ValidationError does in its `error_list`.
         parent = next((ancestor for ancestor in reversed(self._ancestors) if type(ancestor) is not list), None)
         if issubclass(kind, BaseException) and value is parent:
             return {TAG: "self"}
-        self._nodes -= 1
-        if self._nodes < 0 or self._size <= 0:
+        self._nodes_left -= 1
+        if self._nodes_left < 0 or self._bytes_left <= 0:
             return self._unstored(value, "the error is too large")
         with Probing():
             return self._convert(value, is_request=bool(_REQUEST.fullmatch(name)))
@@ -143,7 +159,8 @@ class Snapshot:
     def _convert(self, value: Any, *, is_request: bool) -> Any:
         kind = type(value)
         if issubclass(kind, Promise):
-            value, kind = str(value), str
+            value = str(value)
+            kind = str
         if kind in _SCALARS or kind is bytes:
             return self._scalar(value)
         if issubclass(kind, Enum):
@@ -157,33 +174,40 @@ class Snapshot:
             return self._unstored(value, "it is nested too deeply or contains itself")
         if issubclass(kind, BaseException):
             return self.error(value)
-        base = next(base for base in _BASES if issubclass(kind, base))
-        in_c = any(
-            ancestor_class.__flags__ & _IMMUTABLE_TYPE and ancestor_class not in _BASES
-            for ancestor_class in kind.__mro__
-        )
-        if in_c or hasattr(kind, "__del__") or kind in {object, Unstored}:
+        return self._object(value, is_request=is_request)
+
+    def _object(self, value: Any, *, is_request: bool) -> Any:
+        kind = type(value)
+        base = _built_in_base(kind)
+        if not _can_be_rebuilt(kind):
             return self._unstored(value, "its type cannot be stored")
-        if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes:
+        if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes_left:
             return self._unstored(value, "the error is too large")
-        if is_request and base is tuple:
+        if is_request and base is tuple:  # Its items have no names by which to pick the method and the URL.
             return self._unstored(value, "it may hold a secret")
         with self._inside(value):
             items = self._items(value, base)
             if kind is list:
                 return items
+            # A dict is a node by itself if JSON can hold its keys, and none of them looks like a tag.
             if kind is dict and all(type(key) is str and key != TAG for key, _ in items):
                 return dict(items)
             attributes = self._attributes(value, is_request=is_request)
-        true = not (hasattr(kind, "__bool__") or hasattr(kind, "__len__"))
-        node = {TAG: "object", "classes": self.classes(kind), "items": items, "attributes": attributes, "true": true}
+        is_truthy = _is_always_truthy(kind)
+        node = {
+            TAG: "object",
+            "classes": self.classes(kind),
+            "items": items,
+            "attributes": attributes,
+            "true": is_truthy,
+        }
         return node if resolve_class(class_path(kind)) is kind else {**node, "local": True}
 
     def _scalar(self, value: Any) -> Any:
-        size = 8 + (len(value) * 4 // 3 if type(value) is bytes else len(str(value).encode(errors="surrogatepass")))
-        if size > self._size:
+        size = 8 + _encoded_length(value)
+        if size > self._bytes_left:
             return self._unstored(value, "the error is too large")
-        self._size -= size
+        self._bytes_left -= size
         if type(value) is bytes:
             return {TAG: "bytes", "value": base64.b64encode(value).decode()}
         if type(value) is float and not math.isfinite(value):
@@ -193,42 +217,47 @@ class Snapshot:
         except InvalidPayload:
             if type(value) is not str:
                 raise
+            # The text has a character that the database cannot store.
             return {TAG: "str", "value": base64.b64encode(value.encode(errors="surrogatepass")).decode()}
         return value
 
     def _items(self, value: Any, base: Any) -> Any:
+        """Return what the built-in `base` holds, read with its methods, which a subclass cannot have overridden."""
         if base in {dict, OrderedDict}:
             return [[self.node(key), self.node(element, key)] for key, element in base.items(value)]
-        if base is tuple and len(value) in {2, 3} and type(value[0]) in {str, bytes}:  # perhaps a header
+        if base is tuple and len(value) in {2, 3} and type(value[0]) in {str, bytes}:
+            # This may be a header, whose name decides whether its value is a secret.
             return [*map(self.node, value[:-1]), self.node(value[-1], value[0])]
         if base in {list, tuple, set, frozenset}:
             return [self.node(element) for element in base.__iter__(value)]
-        return self.node(base.__getnewargs__(value)[0]) if base in {str, int, float} else None
+        if base in {str, int, float}:
+            return self.node(base.__getnewargs__(value)[0])  # the plain string or number
+        return None
 
     def _attributes(self, value: Any, *, is_request: bool = False) -> dict[str, Any]:
-        found = {}
+        attributes = {}
         for kind in type(value).__mro__:
             for name, member in vars(kind).items():  # slots, such as OSError.errno
                 if isinstance(member, MemberDescriptorType) and not name.startswith("__"):
                     with contextlib.suppress(AttributeError):
                         # Setting an unused slot of a built-in exception to None would change its message.
                         if (attribute := member.__get__(value)) is not None or kind.__module__ != "builtins":
-                            found[name] = attribute
+                            attributes[name] = attribute
         with contextlib.suppress(AttributeError):
-            found |= object.__getattribute__(value, "__dict__")
-        if isinstance(value, BaseExceptionGroup):
-            del found["exceptions"], found["message"]
-        if isinstance(value, psycopg.Error) and (read := getattr(found.get("_info"), "error_field", None)):
+            attributes |= object.__getattribute__(value, "__dict__")
+        if isinstance(value, BaseExceptionGroup):  # `error()` stores these two separately.
+            del attributes["exceptions"], attributes["message"]
+        if isinstance(value, psycopg.Error) and (read := getattr(attributes.get("_info"), "error_field", None)):
             # `diag` reads the server's reply, or this dict, which psycopg itself puts in its place when pickling.
-            found["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
+            attributes["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
         # Scalars go first, so that a large object cannot use up their share of the limits.
         return {
             name: self.node(attribute, name, is_secret=is_request and name not in _REQUEST_ATTRIBUTES)
-            for name, attribute in sorted(found.items(), key=lambda item: type(item[1]) not in _SCALARS)
+            for name, attribute in sorted(attributes.items(), key=lambda item: type(item[1]) not in _SCALARS)
         }
 
     def error(self, error: BaseException) -> dict[str, Any]:
-        """Return the node for an exception."""
+        """Unlike `node()`, convert an exception even if the limits are used up, so that its classes are always stored."""
         node: dict[str, Any] = {TAG: "error", "classes": self.classes(type(error))}
         with self._inside(error):
             if isinstance(error, BaseExceptionGroup):
@@ -247,24 +276,27 @@ class Snapshot:
         """Return the node for a member of `args`. It keeps its text in any case, because the message is made of that."""
         node = self.node(value)
         if isinstance(node, dict) and (node.get(TAG) == "unstored" or (TAG in node and "local" in node)):
-            node |= {how.__name__: text for how in (str, repr) if type(text := self._text(how, value)) is str}
+            for to_text in (str, repr):
+                if type(text := self._text(to_text, value)) is str:
+                    node[to_text.__name__] = text
         return node
 
-    def _text(self, how: Callable[[Any], str], value: Any) -> Any:
+    def _text(self, to_text: Callable[[Any], str], value: Any) -> Any:
+        """Return the node for a value's text, which is a string unless it cannot be stored as one. None after an error."""
         with Probing():
-            return self._scalar(str.__str__(how(value)))
+            return self._scalar(str.__str__(to_text(value)))
         return None
 
     def _unstored(self, value: Any, reason: str) -> dict[str, Any]:
         kind = value.__class__ if type(value) is Unstored else type(value)
-        true = not (hasattr(kind, "__bool__") or hasattr(kind, "__len__"))
-        self._size -= 80
-        return {TAG: "unstored", "classes": self.classes(kind), "reason": reason, "true": true}
+        is_truthy = _is_always_truthy(kind)
+        self._bytes_left -= 80
+        return {TAG: "unstored", "classes": self.classes(kind), "reason": reason, "true": is_truthy}
 
     def classes(self, kind: type) -> list[str]:
         """Return the paths of a class and its bases."""
         paths = [class_path(base) for base in kind.__mro__[:-1] or [kind]]
-        self._size -= 60 + sum(map(len, paths))
+        self._bytes_left -= 60 + sum(map(len, paths))
         return paths
 
     @contextlib.contextmanager
@@ -274,6 +306,26 @@ class Snapshot:
             yield
         finally:
             self._ancestors.pop()
+
+
+def _encoded_length(scalar: Any) -> int:
+    if type(scalar) is bytes:
+        return len(scalar) * 4 // 3  # as Base64
+    return len(str(scalar).encode(errors="surrogatepass"))
+
+
+def _built_in_base(kind: type) -> Any:
+    return next(base for base in _BASES if issubclass(kind, base))
+
+
+def _can_be_rebuilt(kind: type) -> bool:
+    # A class that is written in C has state that its attributes do not show. One with __del__() may own a resource.
+    has_base_in_c = any(base.__flags__ & _IMMUTABLE_TYPE and base not in _BASES for base in kind.__mro__)
+    return not (has_base_in_c or hasattr(kind, "__del__") or kind in {object, Unstored})
+
+
+def _is_always_truthy(kind: type) -> bool:
+    return not (hasattr(kind, "__bool__") or hasattr(kind, "__len__"))
 
 
 def rebuild(node: Any, path: str, parent: object = None) -> Any:
@@ -303,6 +355,7 @@ def rebuild(node: Any, path: str, parent: object = None) -> Any:
                 return rebuild_error(node, path)
             case "object" if "local" not in node:
                 return _rebuild_object(node, path)
+    # The value was not stored, its kind is unknown to this release, or rebuilding it has failed.
     defaults = {"classes": ["?"], "reason": "its class cannot be imported or has changed", "true": False}
     stand_in = Unstored(path, defaults | node)
     _set_attributes(stand_in, node, path)
@@ -311,15 +364,19 @@ def rebuild(node: Any, path: str, parent: object = None) -> Any:
 
 def _rebuild_object(node: dict[str, Any], path: str) -> Any:
     kind = resolve_name(node["classes"][0])
-    base: Any = next(base for base in _BASES if issubclass(kind, base))
+    base = _built_in_base(kind)
     if base in {dict, OrderedDict}:
         value = base.__new__(kind)
         for stored_key, element in node["items"]:
-            base.__setitem__(value, key := rebuild(stored_key, path), rebuild(element, f"{path}[{key!r}]"))
+            key = rebuild(stored_key, path)
+            base.__setitem__(value, key, rebuild(element, f"{path}[{key!r}]"))
     elif base in {list, set}:
-        base.__init__(value := base.__new__(kind), rebuild(node["items"], path))
-    else:
-        value = base.__new__(kind, *(() if node["items"] is None else [rebuild(node["items"], path)]))
+        value = base.__new__(kind)
+        base.__init__(value, rebuild(node["items"], path))
+    elif node["items"] is None:
+        value = base.__new__(kind)
+    else:  # An immutable base, such as tuple or str, gets its content when it is created.
+        value = base.__new__(kind, rebuild(node["items"], path))
     _set_attributes(value, node, path)
     return value
 
@@ -333,7 +390,8 @@ def rebuild_error(node: dict[str, Any], path: str) -> BaseException:
         if str(error) == node["str"]:
             return error
     with Probing():  # The message depends on something that was not stored, so a subclass must supply it.
-        kind, text = type(error), node["str"]
+        kind = type(error)
+        text = node["str"]
         body = {"__module__": kind.__module__, "__qualname__": kind.__qualname__, "__str__": lambda self: text}
         return _filled_error(node, path, [type(kind.__name__, (kind,), body)])
     return error
@@ -366,12 +424,12 @@ def _filled_error(node: dict[str, Any], path: str, classes: Iterable[str | type]
 
 def _set_attributes(value: object, node: dict[str, Any], path: str) -> None:
     for name, attribute_node in node.get("attributes", {}).items():
-        found = rebuild(attribute_node, f"{path}.{name}", value)
+        attribute = rebuild(attribute_node, f"{path}.{name}", value)
         with contextlib.suppress(AttributeError, TypeError):  # a read-only or typed slot
             if isinstance(slot := getattr(type(value), name, None), MemberDescriptorType):
-                slot.__set__(value, found)
+                slot.__set__(value, attribute)
             else:
-                vars(value)[name] = found
+                vars(value)[name] = attribute
 
 
 def class_path(kind: type) -> str:

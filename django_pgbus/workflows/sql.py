@@ -1,7 +1,13 @@
-"""The statements that store, read and purge the steps of workflows."""
+"""
+The statements that store, read and purge the steps of workflows.
+
+A run still holds its job if the job's row has a lease, and the run's `delivery` number and `claimed_at` time. That parameter
+is in microseconds. The *fence* is the check of this, together with a lock that keeps it true until the transaction ends.
+"""
 
 from django_pgbus.postgres import Statement
 
+# Reads all steps of a job, or only the one with `name`. The columns are the fields of `store.Checkpoint`, in their order.
 LOAD = Statement(
     sql="""
     SELECT name, kind, number, state, value, key, batch_id, due_at, atomic, delivery, started_at, finished_at,
@@ -13,7 +19,8 @@ LOAD = Statement(
 )
 
 # Stores a step if the run still holds its job. Returns no row if it does not, and a NULL `number` if the step had
-# already finished.
+# already finished. A waiting or failed step is updated, but keeps its number, its start and its first deadline. `due_in`
+# is the seconds until that deadline.
 #
 # FOR KEY SHARE blocks what could start another run: a requeue (FOR UPDATE) and a move to another table (DELETE). It does
 # not block the heartbeat or a cancel request (FOR NO KEY UPDATE), so a tight loop of steps delays neither.
@@ -90,7 +97,8 @@ FENCE = Statement(
     locks=("messages",),
 )
 
-# A finished step has no other use for `due_at` and `key`.
+# Records that a step was cancelled `after` seconds into its run, although it finished. A finished step has no other use
+# for `due_at` and `key`, so they hold that time and the cause.
 NOTE_CANCELLATION = Statement(
     sql="""
     UPDATE pgbus_steps
@@ -101,6 +109,7 @@ NOTE_CANCELLATION = Statement(
     locks=("steps",),
 )
 
+# Deletes waiting and failed steps. A finished step keeps its value, and loses only what NOTE_CANCELLATION has written.
 FORGET = Statement(
     sql="""
     WITH finished AS (
@@ -118,6 +127,7 @@ FORGET = Statement(
     locks=("steps",),
 )
 
+# Deletes the waits of these jobs and up to `limit` of their steps. The row count is that of the steps.
 PURGE = Statement(
     sql="""
     WITH waits AS (
@@ -125,7 +135,8 @@ PURGE = Statement(
         WHERE ctid = ANY (ARRAY(
             SELECT locked.ctid
             FROM unnest(%(jobs)s::bigint[]) AS job (id)
-            CROSS JOIN LATERAL ( -- `mailbox_sql.py` explains this form
+            -- BETWEEN, ORDER BY and ctid keep the planner on the primary key, even if the table seems empty.
+            CROSS JOIN LATERAL (
                 SELECT ctid
                 FROM pgbus_workflow_waits
                 WHERE job_id BETWEEN job.id AND job.id
@@ -146,11 +157,12 @@ PURGE = Statement(
     locks=("steps", "workflow_waits"),
 )
 
-# Lists the next jobs that have steps, with one index lookup per job however many steps it has. A job moves between
-# tables in one transaction, so one snapshot always finds it.
+# Lists the next jobs that have steps, with one index lookup per job however many steps it has. `is_stored` is false if
+# the job no longer exists. A job moves between tables in one transaction, so one snapshot always finds it.
 JOBS_WITH_STEPS = Statement(
     sql="""
     WITH RECURSIVE job (id, nth) AS (
+        -- This row is only the starting point, so the result leaves it out.
         SELECT %(after)s::bigint, 0
         UNION ALL
         SELECT (SELECT job_id FROM pgbus_steps WHERE job_id > job.id ORDER BY job_id LIMIT 1), job.nth + 1

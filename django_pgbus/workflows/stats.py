@@ -107,23 +107,25 @@ def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[Lis
     Values above `max_bytes` are left out, except that of step `start`.
     """
     start = start if start is not None and 1 <= start <= MAX_POSITION else None
-    most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
-    rows = stats_sql.PAGE.rows(job=job, start=start, limit=limit, most=most, max_bytes=max_bytes)
+    rows = stats_sql.PAGE.rows(job=job, start=start, limit=limit, most=_max_steps_read(), max_bytes=max_bytes)
     return [ListedStep(**row._asdict()) for row in rows]
 
 
 def groups(job: int, *, first: int, last: int, size: int, until: datetime) -> list[StepGroup]:
     """Return the steps outside positions `first` to `last` in groups of `size`. Unfinished steps last until `until`."""
-    most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
-    rows = stats_sql.GROUPS.rows(job=job, first=first, last=last, size=size, until=until, most=most)
+    rows = stats_sql.GROUPS.rows(job=job, first=first, last=last, size=size, until=until, most=_max_steps_read())
     return [StepGroup(**row._asdict()) for row in rows]
+
+
+def _max_steps_read() -> int:
+    return max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
 
 
 def values(job: int, *, names: Sequence[str], prefixes: Sequence[str], max_bytes: int) -> list[str] | None:
     """Return the values of the job's finished steps with these names or prefixes, or None if they exceed `max_bytes`."""
     rows = stats_sql.VALUES_BY_NAME.tuples(job=job, names=list(names), prefixes=list(prefixes), max_bytes=max_bytes)
-    found = [value for (value,) in rows]
-    return None if None in found else found
+    step_values = [value for (value,) in rows]
+    return None if None in step_values else step_values
 
 
 def waiting_kinds(ids: Sequence[int]) -> dict[int, str]:
@@ -140,7 +142,9 @@ def parent_of(batch: int) -> int | None:
 def counts() -> WorkflowCounts:
     """Count up to `MAX_COUNT` suspended jobs and as many unread messages, with one query."""
     row = stats_sql.COUNTS.row(limit=MAX_COUNT, reserved=RESERVED_PREFIX)
-    more_waits, more_messages = row.waits > MAX_COUNT, row.messages > MAX_COUNT
+    # The statement reads one row more than the limit, of the waits and of the messages. It has a column for each kind.
+    more_waits = row.waits > MAX_COUNT
+    more_messages = row.messages > MAX_COUNT
     return WorkflowCounts(
         waiting={kind: Count.capped(getattr(row, kind), MAX_COUNT, more=more_waits) for kind in WAITING_KINDS},
         unread=Count.capped(row.unread, MAX_COUNT, more=more_messages),

@@ -1,9 +1,13 @@
-"""The read-only statements behind `stats.py`."""
+"""
+The read-only statements behind `stats.py`, whose classes describe the columns.
+
+Each reads one job's steps, at most `most` of them, or a bounded number of rows. A step's *position* counts from 1, in the
+order in which the job's steps started. A *wait* is the row that names the step in which a job is suspended. It counts only
+while the job still sleeps in that suspension (`IS_ASLEEP`). `OFFSET 0` keeps a subquery a lookup for each row.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
-
-# Each reads one job's steps or a bounded number of rows.
 
 # Reads `limit` steps from position `start`, or the last ones if there is no such step, and the first `limit` steps that
 # the job is suspended in. octet_length() does not read a value from TOAST, so a large value costs only if it is returned.
@@ -17,12 +21,14 @@ PAGE = Statement(
     ), wait AS MATERIALIZED (
         SELECT wait.step, wait.delivery FROM pgbus_workflow_waits AS wait WHERE wait.job_id = %(job)s::bigint AND {IS_ASLEEP}
     ), awaited AS MATERIALIZED (
+        -- A job that is suspended in several steps at once has further waits in a second table.
         SELECT step FROM wait
         UNION ALL
         SELECT step
         FROM pgbus_concurrent_waits
         WHERE job_id = %(job)s::bigint AND delivery = (SELECT delivery FROM wait)
     ), chosen AS MATERIALIZED (
+        -- `listed` marks the steps of the requested page.
         SELECT numbered.name, numbered.position, numbered.total,
                numbered.position BETWEEN page.start AND page.start + %(limit)s::int - 1 AS listed,
                numbered.name IN (SELECT step FROM awaited) AS awaited
@@ -48,7 +54,8 @@ PAGE = Statement(
     """
 )
 
-# Summarizes the steps before position `first` and after `last`, in groups of up to `size` consecutive steps.
+# Summarizes the steps before position `first` and after `last`, in groups of up to `size` consecutive steps. No group
+# spans that gap. `longest`, `name` and `seconds` are the position, name and duration of the group's slowest step.
 GROUPS = Statement(
     sql="""
     SELECT min(position) AS first, max(position) AS last, min(started_at) AS started_at, max(ended_at) AS finished_at,
@@ -141,6 +148,7 @@ AT_STAKE = Statement(
     SELECT count(*) FILTER (WHERE step.found AND undo.found IS NULL) AS workflows,
            count(undo.found) AS compensated,
            count(job.batch_id) AS members,
+           -- The pattern matches a payload that begins, after any options, with a chain that has a next link.
            count(*) FILTER (
                WHERE CASE WHEN job.unread THEN false ELSE job.payload::text
                    ~ '^[{](?:"options":[^}]*[}],)?"chain":[{]"ids":[[][0-9,]+[]],"next":[[][{]' END
@@ -154,7 +162,8 @@ AT_STAKE = Statement(
 )
 
 # Counts the parked descendants of these jobs, except the jobs themselves, among `limit` jobs. PostgreSQL stops
-# the recursion at the limit, which sorting would prevent.
+# the recursion at the limit, which sorting would prevent. `parked_in` is a job's queue if it is parked, and `more` says
+# whether the limit was reached.
 PARKED_DESCENDANTS = Statement(
     sql="""
     WITH RECURSIVE family (id, parked_in) AS (

@@ -1,4 +1,10 @@
-"""Run a function as a step of a workflow, and store its value."""
+"""
+Run a function as a step of a workflow, and store its value.
+
+A value is stored at once. An error is stored only if the workflow catches it and goes on, since a retry must otherwise call
+the function again. A step can also *halt* the run, which ends it even if the job's code catches the error, or *postpone* it,
+which halts it at its next step. `run.py` explains these states.
+"""
 
 from __future__ import annotations
 
@@ -44,8 +50,8 @@ from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 T = TypeVar("T")
 
 _KEY_NAMESPACE: Final = uuid.UUID("5b0f6f0e-6a1c-4d0b-9c57-0f3f6d1b7a42")  # Changing it changes keys of running jobs.
-_RESULTS: Final = (TaskResult, ChainResult)
-_WRITES: Final = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
+_ENQUEUE_RESULTS: Final = (TaskResult, ChainResult)
+_WRITE_COMMANDS: Final = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
 
 
 @in_order
@@ -69,21 +75,22 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attem
     if inspect.iscoroutinefunction(func):
         raise WorkflowError(f"step({name!r}) got an async function. Use `await workflows.astep()` in an async task.")
     run = current_run("step")
-    run.in_flight.add(call := object())
+    marker = object()
+    run.in_flight.add(marker)
     try:
         stored = run.begin(name, "step")
         if stored is None:
             if max_attempts is not None:
                 retries.await_backoff(run, name)
             try:
-                with _inside(name):
+                with _inside_step(name):
                     stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
             except Exception as error:
-                _failed(run, name, error, max_attempts)
+                _handle_error(run, name, error, max_attempts)
                 raise
     finally:
-        run.in_flight.discard(call)
-    return cast("T", _outcome(stored))
+        run.in_flight.discard(marker)
+    return cast("T", _return_or_raise(stored))
 
 
 @overload
@@ -104,49 +111,51 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
     if atomic and inspect.iscoroutinefunction(func):
         raise WorkflowError(f"astep({name!r}, atomic=True) needs a sync function, got an async one.")
     run = current_run("astep")
-    created: list[Coroutine[Any, Any, Any]] = []
+    coroutines: list[Coroutine[Any, Any, Any]] = []
 
-    def start() -> Checkpoint | Awaitable[Any]:
+    def start_in_thread() -> Checkpoint | Awaitable[Any]:
+        """Return the step's row, or else the awaitable that `func` has returned, which the event loop must await."""
         if (stored := run.begin(name, "step")) is not None:
             return stored
         if max_attempts is not None:
             retries.await_backoff(run, name)
         try:
-            with _inside(name):
+            with _inside_step(name):
                 if atomic:
                     return _run_atomic(run, name, func)
                 value = func()
                 if inspect.iscoroutine(value):
-                    created.append(value)
+                    coroutines.append(value)
                     if (call := current_call.get()) and call.cancelled is not None:
                         value.close()  # The caller may have stopped waiting for this thread.
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:
-            _failed(run, name, error, max_attempts)
+            _handle_error(run, name, error, max_attempts)
             raise
 
     async def attempt(call: AsyncCall) -> Any:
-        result = await call.shielded(sync_to_async(start)())
+        result = await call.shielded(sync_to_async(start_in_thread)())
         if isinstance(result, Checkpoint):
-            return _outcome(result)
+            return _return_or_raise(result)
         if call.cancelled is not None:
             raise call.cancelled
         try:
-            with _inside(name):
+            with _inside_step(name):
                 value = await _await_whole(run, result)
+            # The work is done, so its value is stored even if the worker is stopping the job.
             stored = await call.shielded(sync_to_async(_store)(run, name, value), always=True)
         except Exception as error:
             if max_attempts is None:
-                _failed(run, name, error, None)
-            else:
-                await call.shielded(sync_to_async(_failed)(run, name, error, max_attempts))
+                _handle_error(run, name, error, max_attempts=None)
+            else:  # Counting the attempt queries the database, which needs a thread.
+                await call.shielded(sync_to_async(_handle_error)(run, name, error, max_attempts))
             raise
-        return _outcome(stored)
+        return _return_or_raise(stored)
 
     try:
         return await run.call(name, attempt)
     finally:
-        for coroutine in created:  # A cancelled step may not have awaited its coroutine, and Python would warn.
+        for coroutine in coroutines:  # A cancelled step may not have awaited its coroutine, and Python would warn.
             coroutine.close()
 
 
@@ -183,9 +192,10 @@ def _require_attempts(max_attempts: object) -> None:
 
 
 @contextlib.contextmanager
-def _inside(name: str) -> Iterator[None]:
+def _inside_step(name: str) -> Iterator[None]:
+    token = current_step.set(name)
     # An asyncio task that the step starts, such as a client's keep-alive task, does not belong to the workflow.
-    token, main_token = current_step.set(name), main_task.set(None)
+    main_token = main_task.set(None)
     try:
         yield
     finally:
@@ -193,17 +203,15 @@ def _inside(name: str) -> Iterator[None]:
         current_step.reset(token)
 
 
-def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
+def _handle_error(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
     """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
     run.has_failed_step = True
-    if isinstance(error, WorkflowError) or error is run.delivery.halt:  # A mistake in the code repeats by itself.
+    if isinstance(error, WorkflowError):  # A mistake in the code repeats by itself, so it need not be stored.
         return
-    is_postponed = (
-        try_later_in(error) is not None or shortages.reason_for_uncounted_retry(run.delivery, error) is not None
-    )
-    is_stopped = run.is_stopped or stop_signal.is_to_blame(run.delivery, error)
-    if isinstance(error, (*INTERRUPTS, Snooze)) or is_postponed or is_stopped:
-        run.stop_at_next_step(error)  # These concern the run, and the step must run again.
+    if error is run.delivery.halt:
+        return
+    if _concerns_the_run(run, error):
+        run.postpone(error)
         return
     if max_attempts is not None:
         with run.bookkeeping():
@@ -211,17 +219,27 @@ def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | N
     run.before_next_step(partial(_store_failure, run, name, error))
 
 
+def _concerns_the_run(run: WorkflowRun, error: Exception) -> bool:
+    """Return whether an error only delays or stops the job, so that the step has no outcome and must run again."""
+    is_retried_uncounted = (
+        try_later_in(error) is not None or shortages.reason_for_uncounted_retry(run.delivery, error) is not None
+    )
+    is_stopped = run.is_stopped or stop_signal.is_to_blame(run.delivery, error)
+    return isinstance(error, (*INTERRUPTS, Snooze)) or is_retried_uncounted or is_stopped
+
+
 async def _await_whole(run: WorkflowRun, result: Awaitable[T]) -> T:
     """Await a step. Raise if the worker cancelled it and it returned anyway, because its value may be partial."""
     task: Any = asyncio.current_task()
-    before = task.cancelling()
+    requests_before = task.cancelling()
     value = await result
-    if task.cancelling() > before and not getattr(task, "_must_cancel", False):  # The step has seen the cancellation.
+    # asyncio sets `_must_cancel` while a request is not yet delivered. Without it, the step has seen the cancellation.
+    if task.cancelling() > requests_before and not getattr(task, "_must_cancel", False):
         run.check()
     return value
 
 
-def _outcome(stored: Checkpoint) -> Any:
+def _return_or_raise(stored: Checkpoint) -> Any:
     if stored.state == FAILED:
         raise error_from_value(decode(stored))
     return decode(stored)
@@ -238,10 +256,10 @@ def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
-    turn = run.turns.get(name)
+    turn = run.error_turns.get(name)
     try:
         text = run.encode(name, {**error_to_value(error), "turn": turn})
-    except InvalidPayload:
+    except InvalidPayload:  # The job's steps may have no room left for the whole error.
         text = _encoded(run, name, {**error_to_value(error, with_details=False), "turn": turn})
     with_reconnects(partial(_write, run, name, text, atomic=False, state=FAILED))
 
@@ -250,30 +268,30 @@ def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
     if inspect.isawaitable(value):
         if inspect.iscoroutine(value):
             value.close()
-        _refuse(run, name, "It is an awaitable. Use `await workflows.astep()`, without atomic=True.", None)
+        _refuse_value(run, name, "It is an awaitable. Use `await workflows.astep()`, without atomic=True.")
     try:
         return run.encode(name, _with_job_ids(value))
     except INTERRUPTS:
         raise
     except InvalidPayload as error:
-        _refuse(run, name, str(error), None)
+        _refuse_value(run, name, str(error))
     except Exception as error:  # Encoding a lazy value or a custom mapping runs the project's code.
-        _refuse(run, name, f"Encoding it raised {type(error).__name__}.", error)
+        _refuse_value(run, name, f"Encoding it raised {type(error).__name__}.", cause=error)
 
 
 def _with_job_ids(value: Any) -> Any:
     """Replace what enqueue() returned, alone or in a list, with its id. `lambda: task.enqueue()` is a common step."""
-    if isinstance(value, _RESULTS):
+    if isinstance(value, _ENQUEUE_RESULTS):
         return value.id
-    if isinstance(value, (list, tuple)) and any(isinstance(item, _RESULTS) for item in value):
-        return [item.id if isinstance(item, _RESULTS) else item for item in value]
+    if isinstance(value, (list, tuple)) and any(isinstance(item, _ENQUEUE_RESULTS) for item in value):
+        return [item.id if isinstance(item, _ENQUEUE_RESULTS) else item for item in value]
     return value
 
 
 def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:
-    if run.delivery.cancel_seen:  # The function may have stopped early, and a redrive would replay its partial value.
+    if run.delivery.cancel_seen:  # The function may have stopped early, and a retry would replay its partial value.
         raise JobCancelled("The job was cancelled.")
-    if run.delivery.thread == threading.get_ident() and (started := scope.thread_state.scope) and started.stopped:
+    if run.delivery.thread == threading.get_ident() and (job_scope := scope.thread_state.scope) and job_scope.stopped:
         run.check()  # The function has caught the job's timeout, so the same applies.
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
@@ -281,10 +299,10 @@ def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str =
         if not is_rejected_data(error):
             raise
         # Omit the database's message, which can quote the value.
-        _refuse(run, name, f"The database refused it with SQLSTATE {sqlstate(error)}.", None)
+        _refuse_value(run, name, f"The database refused it with SQLSTATE {sqlstate(error)}.")
 
 
-def _refuse(run: WorkflowRun, name: str, reason: str, cause: Exception | None) -> NoReturn:
+def _refuse_value(run: WorkflowRun, name: str, reason: str, *, cause: Exception | None = None) -> NoReturn:
     """Dead-letter the job even if it catches the error, because every later run would repeat the step's effects."""
     error = WorkflowError(f"The value of the step {name!r} cannot be stored, so the job is not retried. {reason}")
     error.__cause__ = cause
@@ -313,15 +331,18 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
         except INTERRUPTS:
             raise
         except Exception as error:
+            # Once the step is written, only COMMIT or an on_commit hook can have raised.
             if stored is not None and _was_committed(run, name, error):
                 return stored
-            if not (is_conflict(error) and tries < MAX_CONFLICT_TRIES):
-                # Other errors after the function, such as that of a deferred constraint, result from its writes.
-                if not is_in_function and is_temporary(error):
-                    with run.bookkeeping():
-                        raise
-                raise
-            run.check()
+            if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
+                run.check()
+                continue
+            # A temporary error outside the function is no outcome of the step, so it halts the run. Other errors after
+            # the function, such as that of a deferred constraint, result from its writes.
+            if not is_in_function and is_temporary(error):
+                with run.bookkeeping():
+                    raise
+            raise
         else:
             return stored
 
@@ -330,10 +351,10 @@ def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     """Return whether a step was committed although COMMIT or an on_commit hook raised `error`."""
     shortages.mark_bookkeeping_error(error)
     try:
-        found = with_reconnects(partial(run.reload, name))
+        stored = with_reconnects(partial(run.reload, name))
     except Error:
         run.halt(error)
-    if found is not None:
+    if stored is not None:
         report_error(f"commit of a step of {run.delivery.task}", masked(error, run.delivery))
         return True
     if is_connection_loss(error):
@@ -351,7 +372,7 @@ def refusing_uncovered_writes(name: str, alias: str) -> Iterator[None]:
         return
 
     def refuse(execute: Callable[..., Any], sql: Any, *rest: Any) -> Any:
-        if command_of(sql) in _WRITES:
+        if command_of(sql) in _WRITE_COMMANDS:
             raise WorkflowError(
                 f"The atomic step {name!r} runs in a transaction on the database {database()!r}, but writes to "
                 f"{alias!r}. Remove atomic=True, or use the same database for pgbus and the models."
@@ -362,7 +383,7 @@ def refusing_uncovered_writes(name: str, alias: str) -> Iterator[None]:
         yield
 
 
-# --- Read the steps that a job has stored -------------------------------------------------------------------
+# --- reading the steps that a job has stored --------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -396,6 +417,8 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
         return []
     id = results.job_id_of(result_or_id)
+    if id is None:
+        return []
     return [
         Step(
             name=stored.name,
@@ -406,7 +429,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
             timed_out=stored.state == store.TIMED_OUT,
             failed=stored.state == store.FAILED,
         )
-        for stored in (() if id is None else store.load(id))
+        for stored in store.load(id)
     ]
 
 

@@ -19,8 +19,10 @@ JOBS_PER_PAGE: Final = 5_000  # the jobs that one run of the orphan sweep checks
 def on_purged(jobs: Sequence[int]) -> int:
     """Enqueue the compensations of deleted dead letters. Delete the jobs' steps and waits, and count the steps."""
     compensations.settle_in_chunks(jobs)
+    if not jobs:
+        return 0
     count = 0
-    for _ in range(MAX_STATEMENTS if jobs else 0):
+    for _ in range(MAX_STATEMENTS):
         deleted = sql.PURGE.count(jobs=numbers(jobs), limit=STEPS_PER_STATEMENT)
         count += deleted
         if deleted < STEPS_PER_STATEMENT:
@@ -58,10 +60,10 @@ class ChildCanceller(BatchWalker):
         `promoting.promote_parked` and `finish.finish_batches`.
         """
         count = 0
-        for ids in self.pages():
-            if parents := children.discarded_parents(ids):
+        for batch_ids in self.pages():
+            if parents := children.discarded_parents(batch_ids):
                 count += hooks.cancel_children(parents)
-            count += hooks.cancel_late(children.late_members(ids))
+            count += hooks.cancel_late(children.late_members(batch_ids))
         return count
 
 

@@ -1,4 +1,12 @@
-"""Suspend a workflow until a time has passed or a message arrives."""
+"""
+Suspend a workflow until a time has passed or a message arrives.
+
+Such a step is stored as waiting, and each later run checks whether it can end. `run.suspend()` never returns. The suspended
+job also has a *wait*, the row through which a message wakes it.
+
+In async code, a step can have *rivals*: concurrent steps that may have been able to end earlier. It must then suspend even
+if it could end. The scheduler in `scheduling.py` catches that, and calls the function again when this step is next.
+"""
 
 from __future__ import annotations
 
@@ -50,15 +58,17 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     due = checked_time(duration, "duration")
     run = current_run("sleep")
     earlier = run.begin(name, "sleep")
-    # The claim's time comes from the database's clock. An async workflow may first have to park the sleep for its rivals.
-    is_over = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
+    # The claim's time comes from the database's clock, as the due times of steps do.
+    has_passed = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
+    # An async sleep may have rivals, so it is always stored as waiting first.
+    initial_state = DONE if has_passed and current_call.get() is None else WAITING
     with run.bookkeeping():
-        step = earlier or run.write(name, state=DONE if is_over and current_call.get() is None else WAITING, due=due)
+        step = earlier or run.write(name, state=initial_state, due=due)
         if step.state != WAITING:
             return
         if not _is_due(step) or _has_rivals():
             run.suspend(step.remaining, step=name)
-        run.write(name)
+        run.write(name, state=DONE)
         if earlier:
             mailbox.end_wait(run.delivery)
 
@@ -79,10 +89,12 @@ def receive(
     step = run.begin(name, "receive")
     with run.bookkeeping():
         if (step is None or step.state == WAITING) and _has_rivals():
+            # The row is new, or a deploy has changed the step's key or added a timeout.
             if step is None or step.key != key or (due is not None and step.due_at is None):
                 step = run.write(name, state=WAITING, key=key, due=due)
             mailbox.note_tenant(run.delivery.id, key, _tenant(run))
             run.suspend(step.remaining, key, step=name)
+        # If the timeout has passed meanwhile, the next pass looks for a message once more, and then stores the timeout.
         while step is None or step.state == WAITING:
             step = retrying(partial(_take_message, run, name, key, due, step))
             if step.state == WAITING and not _is_due(step):
@@ -156,7 +168,6 @@ def _require_room(run: WorkflowRun, name: str, value: str) -> None:
 
 
 def _has_rivals() -> bool:
-    """Return whether this wait must be parked even if it could end, because another may have become ready earlier."""
     return (call := current_call.get()) is not None and call.has_rivals
 
 
@@ -183,7 +194,7 @@ def checked_time(value: object, argument: str) -> float | datetime:
         raise TypeError(
             f"{argument} must be a number of seconds, a timedelta or an aware datetime, got {type(value).__name__}."
         )
-    if not abs(seconds) <= MAX_DELAY_SECONDS:
+    if not abs(seconds) <= MAX_DELAY_SECONDS:  # This form also refuses NaN.
         raise ValueError(
             f"{argument} must be within {MAX_DELAY_SECONDS:,.0f} seconds (31 years) of now, got {short_repr(value)}."
         )
