@@ -14,7 +14,7 @@ METRICS: Final = (
 
 
 def read(readings: Readings) -> None:
-    """Count the open breakers."""
+    """Set the gauge, which is a lower bound if more than `MAX_COUNT` breakers are open."""
     readings.set_each(METRICS, Count.capped(sql.OPEN.count(keys=None, limit=MAX_COUNT + 1)))
 
 

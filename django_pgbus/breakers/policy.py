@@ -94,10 +94,10 @@ class BoundBreaker(Bound):
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
         """Return the stored rule, or None if it is invalid."""
         match terms:
-            case {"after": after, "at_most": most} if not CircuitBreaker(
-                on=OSError, after=after, at_most=most
-            ).problem():
-                return cls(key=key, name=name, after=after, at_most=most)
+            case {"after": after, "at_most": at_most}:
+                # A job does not store `on`, so any exception class serves to validate the other terms.
+                if not CircuitBreaker(on=OSError, after=after, at_most=at_most).problem():
+                    return cls(key=key, name=name, after=after, at_most=at_most)
         return None
 
     def describe(self, formats: Formats) -> str:
@@ -109,5 +109,5 @@ class BoundBreaker(Bound):
         ) % {"number": formats.number(self.after), "period": formats.period(self.at_most)}
 
     def redeclared(self, rule: CircuitBreaker | None) -> BoundBreaker | None:
-        """Apply the task's current terms."""
+        """Return this key with the terms that the task declares now, or None if the task has lost its breaker."""
         return rule.bind(self.key, self.name) if rule else None

@@ -1,4 +1,13 @@
-"""The statements of circuit breakers."""
+"""
+The statements of circuit breakers.
+
+A row of `pgbus_breakers` counts a key's consecutive failures, and is deleted by a success. While the breaker is open
+(`opened_at`), the key's jobs are parked until `next_at`. One of them, the *timer*, is due then and wakes a worker, which
+*offers* a job as the probe by moving it to its queue. From the probe's claim, `next_at` is its start. It keeps its *turn*
+for `at_most` seconds, which is also the longest wait between two probes.
+
+`waits_for || ''` hides the column from its indexes, so that the planner looks a job up by its id.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
@@ -13,7 +22,8 @@ _PACED_BY = f"""(
 # If only workers of 0.3.0 have counted failures, the current wait is the best known bound.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
-# The seconds for which the probe keeps its turn. The value is not positive if there is no probe, or if it is overdue.
+# The seconds for which the probe keeps its turn, provided that it still has its lease or waits for a rate limit. The value
+# is not positive if there is no probe, or if its time is up.
 _PROBE_LEFT = f"""CASE WHEN EXISTS (
     SELECT FROM pgbus_messages AS message
     WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
@@ -31,6 +41,7 @@ READ = Statement(
            {_PACED_BY} AS paced_by,
            {_AT_MOST} AS at_most, {_OPENED_AT} AS opened_at, breaker.cause::text AS cause,
            (
+               -- A worker clears `due_at` when that time has come.
                SELECT timer.due_at IS NULL
                FROM pgbus_blocked_executions AS timer
                WHERE timer.id = breaker.timer_id AND timer.waits_for || '' = 'breaker' -- The planner must use the id.
@@ -45,6 +56,7 @@ LOCK = Statement(
     locks=("breakers",),
 )
 
+# The update changes nothing, and serves only to lock a row that exists.
 LOCK_OR_CREATE = Statement(
     sql="""
     INSERT INTO pgbus_breakers AS breaker (key, name)
@@ -75,10 +87,13 @@ SAVE = Statement(
 )
 
 # The last condition selects the index `pgbus_blocked_turns`.
-_IN_TURN = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::text
+_PARKED_FOR_KEY = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::text
               AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
-# Jobs that always fail tend to be enqueued together, so ties go to the longest wait and to the `newest` job by turns. A
-# TryLater stores no error, but raises the delivery number. A job with a concurrency limit may find no slot to run in.
+# The job with the fewest failures is the best probe. Jobs that always fail tend to be enqueued together, so the caller
+# alternates how ties are broken. Without `newest`, the timer wins, and then the longest wait. With `newest`, these win:
+# - the lowest delivery number, because a TryLater stores no error but raises that number
+# - a job without a concurrency limit, because one with a limit may find no slot to run in
+# - the highest id
 _BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN ARRAY[delivery, num_nonnulls(semaphore), -id] END,
                  id IS DISTINCT FROM %(timer)s::bigint, parked_at, id"""
 
@@ -87,6 +102,7 @@ _BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN ARRAY[delivery, nu
 # `paced_by` are left out, and so are expired jobs.
 LEAST_FAILED = Statement(
     sql=f"""
+    -- List the queues of the key's parked jobs, with one index lookup for each.
     WITH RECURSIVE line AS (
         SELECT ''::text AS queue
         UNION ALL
@@ -95,7 +111,7 @@ LEAST_FAILED = Statement(
         CROSS JOIN LATERAL (
             SELECT blocked.queue::text
             FROM pgbus_blocked_executions AS blocked
-            WHERE {_IN_TURN} AND blocked.queue > line.queue
+            WHERE {_PARKED_FOR_KEY} AND blocked.queue > line.queue
             ORDER BY blocked.queue
             LIMIT 1
         ) AS following
@@ -104,16 +120,17 @@ LEAST_FAILED = Statement(
     FROM line
     CROSS JOIN LATERAL (
         SELECT job.id, job.task, job.constraints, job.parked_at, job.enqueued_at, job.delivery, job.semaphore,
+               -- The job's last stored error has the number of its failures that the breaker has counted.
                coalesce(job.errors #> '{{-1,breaker,failures}}', '0') AS failures
         FROM pgbus_blocked_executions AS job
         WHERE job.waits_for || '' = 'breaker' AND job.id = ANY (ARRAY(
             SELECT blocked.id FROM pgbus_blocked_executions AS blocked
-            WHERE {_IN_TURN} AND blocked.queue = line.queue
+            WHERE {_PARKED_FOR_KEY} AND blocked.queue = line.queue
             ORDER BY blocked.parked_at, blocked.id
             LIMIT %(reach)s::int
         ) || ARRAY(
             SELECT blocked.id FROM pgbus_blocked_executions AS blocked
-            WHERE {_IN_TURN} AND blocked.queue = line.queue
+            WHERE {_PARKED_FOR_KEY} AND blocked.queue = line.queue
             ORDER BY blocked.parked_at DESC, blocked.id DESC
             LIMIT %(reach)s::int
         )) AND (%(paced_by)s::text IS NULL OR job.constraints #>> '{{1,rate,key}}' IS DISTINCT FROM %(paced_by)s::text)
@@ -135,8 +152,8 @@ _FORGIVEN = """attempts = greatest(attempts - (%(attempts)s::int[])[array_positi
         )
     WHERE id = ANY (%(ids)s::bigint[])"""
 
-# Give jobs back their `attempts`, and clear their records. The lock order does not apply, because this transaction has
-# inserted the rows.
+# Give jobs that have reached the service again the `attempts` that the outage cost them, and remove the breaker's counts
+# from their stored errors. The lock order does not apply, because this transaction has inserted the rows.
 FORGIVE = Statement(
     sql=f"""
     WITH delayed AS (UPDATE pgbus_delayed SET {_FORGIVEN})
@@ -145,7 +162,6 @@ FORGIVE = Statement(
     locks=("delayed", "blocked_executions"),
 )
 
-# Lock the next jobs that wait for a rate limit key.
 LOCK_PACED = Statement(
     sql="""
     SELECT blocked.id, blocked.constraints::text AS constraints
@@ -166,7 +182,8 @@ _DELETE = f"""
 """
 
 # After the successes of the jobs `ids`, close the breakers that one of them has probed, and forget the failures of the keys
-# `reset`. A job that was claimed before its breaker opened says nothing about the service now.
+# `reset`. `claimed_at` has the latest claim among the successes of each of `keys`. A job that was claimed before its breaker
+# opened says nothing about the service now, whereas one that was claimed later has run as a probe.
 SUCCEEDED = Statement(
     sql=f"""
     WITH mine AS (
@@ -192,6 +209,8 @@ CLOSE = Statement(
     again=("breakers",),
 )
 
+# Delete the rows that have no probe and no parked job, and whose `next_at` passed `seconds` ago. The sweep passes the last
+# `reached` as `after`, so that it does not read the index entries of deleted rows again.
 DELETE_IDLE = Statement(
     sql=f"""
     WITH mine AS (

@@ -18,9 +18,9 @@ def delete_idle(bookmark: Bookmark | None = None) -> int:
 
     Locks: breakers (skipping).
     """
-    deleted = next_batch(sql.DELETE_IDLE, bookmark, seconds=IDLE_SECONDS, limit=MAX_ROWS)
-    state.announce_closed(deleted, "idle")
-    return len(deleted)
+    deleted_rows = next_batch(sql.DELETE_IDLE, bookmark, seconds=IDLE_SECONDS, limit=MAX_ROWS)
+    state.announce_closed(deleted_rows, reason="idle")
+    return len(deleted_rows)
 
 
 SWEEPS: Final = (Sweep("delete idle breakers", 300, delete_idle, MAX_ROWS, needs="breakers", resumes=True),)
