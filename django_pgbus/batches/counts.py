@@ -1,4 +1,9 @@
-"""Count the jobs in each batch (its members)."""
+"""
+Count the members of batches.
+
+A transaction that enqueues or ends members inserts a *count row* into `pgbus_batch_counts`, so it never waits for the
+batch's row. To *fold* is to add a batch's count rows to the totals in its own row, and to delete them.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +15,9 @@ from typing import Final
 
 from django_pgbus.batches import sql
 
-# Once a batch has this many rows in `pgbus_batch_counts`, they are merged into its `pgbus_batches` row. That is cheaper
-# than summing them again each time one of its jobs ends.
+# Above this many count rows, folding them is cheaper than summing them again each time a member ends.
 FOLD_THRESHOLD_ROWS: Final = 100
-# The maximum number of `pgbus_batch_counts` rows that one statement merges into a batch's own row.
-MAX_FOLD_ROWS: Final = 10_000
+MAX_FOLD_ROWS: Final = 10_000  # per statement
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,11 +29,11 @@ class BatchTotals:
     succeeded: int
     failed: int
     finished_at: datetime | None = None
-    rows: int = 0
+    rows: int = 0  # the count rows that are not folded yet
 
     @property
     def outstanding(self) -> int:
-        """Return how many of the batch's jobs have neither succeeded nor failed yet."""
+        """Return how many members are still ready, running, delayed or parked."""
         return max(0, self.total - self.succeeded - self.failed)
 
 
@@ -43,25 +46,22 @@ def count(
     Pass one batch id per job, or None for a job outside a batch. Locks: none.
     """
     counters = {"added": Counter(added), "succeeded": Counter(succeeded), "failed": Counter(failed)}
-    batches = sorted({batch for counter in counters.values() for batch in counter if batch is not None})
-    if len(batches) == 1:
-        sql.COUNT_ONE.count(batch=batches[0], **{name: counter[batches[0]] for name, counter in counters.items()})
-    elif batches:
-        sql.COUNT.count(
-            batches=batches, **{name: [counter[id] for id in batches] for name, counter in counters.items()}
-        )
+    ids = sorted({id for counter in counters.values() for id in counter if id is not None})
+    if len(ids) == 1:
+        sql.COUNT_ONE.count(batch=ids[0], **{column: counter[ids[0]] for column, counter in counters.items()})
+    elif ids:
+        arrays = {column: [counter[id] for id in ids] for column, counter in counters.items()}
+        sql.COUNT.count(batches=ids, **arrays)
 
 
 def totals(ids: Iterable[int]) -> list[BatchTotals]:
-    """Return the total, succeeded and failed job counts of these batches, read from one snapshot and without locking."""
+    """Read from one snapshot and without locking, including the count rows. A batch that does not exist is left out."""
     return [BatchTotals(**row._asdict()) for row in sql.MEMBER_TOTALS.rows(ids=sorted(ids))]
 
 
 def fold(id: int) -> BatchTotals:
     """
-    Add a batch's rows in `pgbus_batch_counts` to the totals in its own row, delete them, and return the new totals.
-
-    The caller must have locked the batch.
+    Fold all count rows of a batch that the caller has locked, and return the new totals.
 
     Locks: batches, batch_counts.
     """
@@ -72,12 +72,12 @@ def fold(id: int) -> BatchTotals:
 
 
 def lock_unfinished(ids: Sequence[int]) -> list[int]:
-    """Lock the given batches that are unfinished, and return their ids. Locks: batches (SKIP LOCKED)."""
+    """Return the ids that were locked, without those that another transaction holds. Locks: batches (SKIP LOCKED)."""
     return [id for (id,) in sql.LOCK_UNFINISHED.tuples(ids=sorted(ids))]
 
 
 def unfinished(after: int, limit: int) -> list[int]:
-    """Return the ids of up to `limit` unfinished batches, starting after the id `after`."""
+    """Return one page of ids for a sweep, in ascending order. `after` is the last id of the previous page."""
     return [id for (id,) in sql.UNFINISHED.tuples(after=after, limit=limit)]
 
 

@@ -10,12 +10,13 @@ from django_pgbus.jobs.outcomes import EndedJob, NewJob
 
 
 def members_added(jobs: Sequence[NewJob]) -> None:
-    """Count new members."""
+    """Count the jobs in the transaction that enqueues them, so that the counts roll back with them."""
     counts.count(added=[job.batch for job in jobs])
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
     """Count the members that have ended, and finish their batches after the commit."""
+    # A "waiting" job will run again, as after a retry or a snooze.
     if members := [job for job in jobs if job.batch is not None and job.state != "waiting"]:
         succeeded = [job.batch for job in members if job.state == "succeeded"]
         failed = [job.batch for job in members if job.state != "succeeded"]

@@ -20,7 +20,7 @@ METRICS: Final = (
 
 
 def read(readings: Readings) -> None:
-    """Read the number of unfinished batches and the age of the oldest."""
+    """Set both gauges from one query."""
     readings.set_each(METRICS, stats.unfinished())
 
 

@@ -4,6 +4,11 @@ The SQL statements of batches. Each statement declares the tables whose rows it 
 Adding a job to a batch, or finishing one, inserts a row of counts, so it never waits for a lock. A locked batch is
 skipped by the code that finishes batches, sums those rows into the batch's row, or records deleted jobs as failed.
 Transactions that add jobs to an existing batch share a lock on it. They wait only for those short internal transactions.
+
+A batch's jobs and rows of counts are found through the (batch_id, id) index of their table. The statements use
+`batch_id BETWEEN x AND x` because only that index can then provide the sort order. With `batch_id = x`, any index on id
+could provide it, and a planner with outdated statistics might scan the whole table for a batch whose jobs are gone.
+`OFFSET 0` likewise keeps a subquery to one index lookup for each batch.
 """
 
 from django_pgbus.postgres import Statement
@@ -57,7 +62,7 @@ COUNT_ONE = Statement(
 
 # Delete a batch's placeholder: a delayed dummy job that keeps the batch from finishing until its on_commit hooks, which may
 # add more jobs, have run (see tasks/batching/hooks.py). Does nothing if the placeholder has already become due and moved to
-# its queue.
+# its queue. The placeholder was counted as a member, so the statement takes it out of the batch's total again.
 DELETE_PLACEHOLDER = Statement(
     sql="""
     WITH deleted AS (
@@ -181,7 +186,7 @@ UNFINISHED = Statement(
 
 # Find batches whose counts show unfinished jobs although none of their jobs exists, which means that the jobs were deleted
 # manually. The statement uses a single snapshot, so a job that is just ending is either still in its table or already
-# counted as ended. BETWEEN forces one index lookup per batch. With `=`, the planner might scan a whole table.
+# counted as ended.
 FIND_MISSING_MEMBERS = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing
@@ -217,6 +222,7 @@ FIND_MISSING_MEMBERS = Statement(
     """
 )
 
+# The sweep passes the last `reached` as `after`, so that it does not read the index entries of deleted rows again.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_batches
@@ -235,6 +241,7 @@ PURGE = Statement(
 )
 
 # Delete the `pgbus_batch_counts` rows whose batch no longer exists. They remain if an unfinished batch is deleted manually.
+# Each call checks one page of rows, and returns their batch ids (`checked`), from which the sweep continues.
 PURGE_COUNTS = Statement(
     sql="""
     WITH page AS MATERIALIZED (
@@ -264,12 +271,7 @@ PURGE_COUNTS = Statement(
 
 
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
-# Each reads a bounded number of rows.
-#
-# A batch's jobs are found through the (batch_id, id) index of each job table, so other jobs do not slow the search. The
-# statements use `batch_id BETWEEN x AND x` because only that index can then provide the sort order. With `batch_id = x`,
-# any index on id could provide it, and a planner with outdated statistics might scan the whole table for a batch whose
-# jobs are gone.
+# Each reads a bounded number of rows. Reading one row more than the limit tells the caller that a count is a lower bound.
 
 # Read the job counts of batches, summing a limited number of `pgbus_batch_counts` rows per batch. The limit is needed
 # because enqueuing a million jobs one by one creates a million such rows until a worker merges them. If the limit is
@@ -350,6 +352,7 @@ MEMBER_COUNTS = Statement(
     """
 )
 
+# Return up to three rows for each batch: the lowest `most` ids of its dead (rank 1), unfinished (2) and archived (3) jobs.
 _FIRST_MEMBERS = " UNION ALL ".join(
     f"""(SELECT {rank} AS rank, job.id FROM {table} AS job WHERE job.batch_id BETWEEN batch.id AND batch.id
          ORDER BY job.batch_id, job.id LIMIT %(most)s::int)"""

@@ -37,12 +37,12 @@ class BatchStats:
 
     @property
     def done(self) -> Count:
-        """Return how many of the batch's jobs have succeeded or failed."""
+        """Return a count that is a lower bound if either of its parts is."""
         return self.succeeded + self.failed
 
     @property
     def outstanding(self) -> Count:
-        """Return how many of the batch's jobs have neither succeeded nor failed yet."""
+        """Return how many members are still ready, running, delayed or parked."""
         return Count(max(0, self.total.number - self.done.number), self.total.more)
 
     @property
@@ -71,14 +71,14 @@ class Unfinished:
 
 
 def unfinished() -> Unfinished:
-    """Return the number of unfinished batches and the age of the oldest one."""
+    """Count up to `MAX_COUNT` batches. `oldest` is None if every batch has finished."""
     row = sql.COUNT_UNFINISHED.row(limit=MAX_COUNT)
     return Unfinished(number=Count.capped(row.number, MAX_COUNT), oldest=row.oldest)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchSummary:
-    """A summary of one batch. `description` is truncated to 1,000 characters."""
+    """A row in a list of batches. `description` is truncated to 1,000 characters."""
 
     id: int
     description: str
@@ -88,23 +88,23 @@ class BatchSummary:
 
 
 def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[BatchSummary]:
-    """Return the newest batches whose id is less than `before`."""
+    """Return one page of batches. For the next page, pass the last id as `before`."""
     return [BatchSummary(**row._asdict()) for row in sql.NEWEST.rows(before=before, most=most)]
 
 
 def progress_by_id(ids: Iterable[int]) -> dict[int, BatchStats]:
-    """Return the progress of these batches by batch id, read from one snapshot."""
+    """Read all batches from one snapshot. A batch that does not exist is left out."""
     return {row.id: _batch_stats(row) for row in sql.PROGRESS.rows(ids=sorted(ids), each=MAX_COUNT_ROWS)}
 
 
 def member_counts(id: int) -> Places:
-    """Return the number of a batch's jobs in each state."""
+    """Read from one snapshot, so that a job that moves between tables is counted once."""
     row = sql.MEMBER_COUNTS.row(id=id, limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    more = row.in_line > MAX_COUNT
+    is_lower_bound = row.in_line > MAX_COUNT
     return Places(
-        ready=Count.capped(row.ready, MAX_COUNT, more=more),
-        running=Count.capped(row.running, MAX_COUNT, more=more),
+        ready=Count.capped(row.ready, MAX_COUNT, more=is_lower_bound),
+        running=Count.capped(row.running, MAX_COUNT, more=is_lower_bound),
         delayed=Count.capped(row.delayed, MAX_COUNT),
         parked=Count.capped(row.parked, MAX_COUNT),
         dead=Count.capped(row.dead, MAX_COUNT),
@@ -117,10 +117,10 @@ def first_members(ids: Iterable[int], most: int) -> list[tuple[int, list[int]]]:
 
 
 def _batch_stats(row: Any) -> BatchStats:
-    more = row.rows > MAX_COUNT_ROWS
+    is_lower_bound = row.rows > MAX_COUNT_ROWS
     return BatchStats(
         id=row.id,
-        total=Count(row.total, more),
-        succeeded=Count(row.succeeded, more),
-        failed=Count(row.failed, more),
+        total=Count(row.total, more=is_lower_bound),
+        succeeded=Count(row.succeeded, more=is_lower_bound),
+        failed=Count(row.failed, more=is_lower_bound),
     )

@@ -1,4 +1,8 @@
-"""Finish the batches that a crash left open, and delete old batches. Each call handles a limited number."""
+"""
+Finish the batches that a crash left open, and delete old batches. Each call handles a limited number.
+
+A `Walk` remembers the id at which a sweep stopped, and lets it rest while the named tables do not change.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +64,7 @@ class OrphanedCounts:
     def purge(self) -> int:
         """Check the next rows, and return the number deleted. Locks: batch_counts (SKIP LOCKED)."""
         count = 0
-        for after in self._walk.pages(1):
+        for after in self._walk.pages(max_pages=1):
             page = sql.PURGE_COUNTS.row(after=after, limit=MAX_ROWS)
             self._walk.move_past(page.checked, MAX_ROWS)
             count += page.deleted
