@@ -27,7 +27,7 @@ class BatchWalker:
         self._walk = Walk(0, ("batches", "batch_counts", "steps", *JOB_TABLES))
 
     def pages(self) -> Iterator[list[int]]:
-        """Yield the ids of the next unfinished batches, one page at a time."""
+        """Yield up to `MAX_PAGES` lists of batch ids. While the walk rests, most runs get none."""
         for after in self._walk.pages(MAX_PAGES):
             ids = counts.unfinished(after, IDS_PER_PAGE)
             self._walk.move_past(ids, IDS_PER_PAGE)

@@ -18,4 +18,6 @@ slot is enqueued exactly once, however many workers run and whenever they crash.
     history.py       the record of fired slots
     clock.py         rewinds schedules after the clock was ahead
     store.py         reads and writes single rows
+    loop.py          the worker's thread that fires schedules
+    beat/            imports schedules from Celery beat
 """

@@ -26,7 +26,7 @@ DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
 def check_recurring() -> Iterator[CheckMessage]:
     """Yield a warning for each @recurring task that workers could not enqueue."""
     for name, declaration in sorted(registry.declarations.items()):
-        if declaration.task is None:
+        if declaration.task is None:  # A feature, such as the support for Celery, has declared it and checks it.
             continue
         try:
             checked_path(declaration.task)
@@ -36,7 +36,7 @@ def check_recurring() -> Iterator[CheckMessage]:
                 hint="Define the task at the top level of a module, with @recurring directly above @task.",
                 id="pgbus.W013",
             )
-        if backend := _unsuitable_backend(declaration.task):
+        if backend := _describe_unsuitable_backend(declaration.task):
             yield Warning(
                 f"The schedule {name!r} cannot fire: its task needs PgbusBackend, but uses {backend}.",
                 hint="Set the task's backend to an alias in TASKS that uses django_pgbus.PgbusBackend.",
@@ -46,19 +46,19 @@ def check_recurring() -> Iterator[CheckMessage]:
 
 def check_schedulable_tasks() -> Iterator[CheckMessage]:
     """Yield a warning for each entry of the admin's allow-lists that is not a task. This imports the listed modules."""
-    lists = ("SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS")
-    for name, path in [(key, entry) for key in lists for entry in getattr(get_settings(), key)]:
-        try:
-            find_task(path)
-        except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
-            yield Warning(
-                f"PGBUS[{name!r}] lists {path!r}, which cannot be imported as a task: {error}",
-                hint="Use the dotted path of a function that is decorated with @task, or remove the entry.",
-                id="pgbus.W014",
-            )
+    for setting in ("SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS"):
+        for path in getattr(get_settings(), setting):
+            try:
+                find_task(path)
+            except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
+                yield Warning(
+                    f"PGBUS[{setting!r}] lists {path!r}, which cannot be imported as a task: {error}",
+                    hint="Use the dotted path of a function that is decorated with @task, or remove the entry.",
+                    id="pgbus.W014",
+                )
 
 
-def _unsuitable_backend(task: AnyTask) -> str | None:
+def _describe_unsuitable_backend(task: AnyTask) -> str | None:
     try:
         backend = type(task.get_backend())
     except Exception:

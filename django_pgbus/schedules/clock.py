@@ -1,10 +1,15 @@
-"""Find and rewind schedules that wait too long, because their next run time was computed while the clock was ahead."""
+"""
+Find and rewind schedules that wait too long, because their next slot was computed while the clock was ahead.
+
+Such a schedule is *ahead*: it is due later than the next slot of its timing. To *rewind* it is to move it back to its first
+slot that has not been fired. Test helpers pass `now` to replace the database's clock.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from django.db import transaction
 
@@ -26,60 +31,75 @@ MAX_LEASE_DISAGREEMENT: Final = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ahead:
-    """Schedules that are due later than their timing says, and the name of one of them."""
+    """Schedules that are ahead and have the same timing and due time. `name` is that of one of them."""
 
     ids: list[int]
     name: str
     due_at: datetime
 
 
-def find_ahead(now: datetime | None = None, limit: int = stats.MAX_ROWS) -> list[Ahead]:
-    """
-    Return those of the `limit` latest schedules that are due too late, latest first.
+class _Move(NamedTuple):
+    schedule: StoredSchedule
+    was_due_at: datetime
+    slot: datetime
 
-    `now` replaces the database's clock. Locks: none.
-    """
-    found = []
+
+def find_ahead(now: datetime | None = None, limit: int = stats.MAX_ROWS) -> list[Ahead]:
+    """Check only the `limit` schedules that are due last, and return the latest first. Locks: none."""
+    groups = []
     for row in sql.WAITING.rows(now=now, limit=limit):
-        at, due_at = from_microseconds(row.now), from_microseconds(row.due_at)
-        timing = Timing(cron=row.cron, every=row.every, timezone=row.timezone)
+        checked_at = from_microseconds(row.now)
+        due_at = from_microseconds(row.due_at)
         try:
-            longest_wait = RETRY_AFTER_ERROR if row.is_retry else timing.every or timing.next_slot(at) - at
+            longest_wait = _longest_correct_wait(row, checked_at)
         except Exception:  # noqa: S112  # Firing records the error of a row that was edited by hand.
             continue
-        if due_at - at > longest_wait:
-            found.append(Ahead(ids=row.ids, name=row.name, due_at=due_at))
-    return found
+        if due_at - checked_at > longest_wait:
+            groups.append(Ahead(ids=row.ids, name=row.name, due_at=due_at))
+    return groups
+
+
+def _longest_correct_wait(row: Any, now: datetime) -> timedelta:
+    if row.is_retry:  # Firing has failed, and has postponed the schedule.
+        return RETRY_AFTER_ERROR
+    timing = Timing(cron=row.cron, every=row.every, timezone=row.timezone)
+    return timing.every or timing.next_slot(now) - now
 
 
 def rewind(now: datetime | None = None) -> bool:
-    """
-    Move each schedule that is due too late to its first slot that has not been fired. Return whether any was too late.
-
-    Locks: schedules (skipping).
-    """
-    ids = [id for ahead in find_ahead(now) for id in ahead.ids]
+    """Return whether any schedule was ahead, even one that was skipped as locked. Locks: schedules (skipping)."""
+    ids = [id for group in find_ahead(now) for id in group.ids]
     for start in range(0, len(ids), MAX_SCHEDULES):
         with transaction.atomic(using=database()), bounded():
-            rows = sql.LOCK_WAITING.rows(now=now, ids=ids[start : start + MAX_SCHEDULES])
-            moved = []
-            for row in rows:
-                stored, due_at = store.read_row(row), from_microseconds(row.due_at)
-                if (slot := _right_slot(stored, from_microseconds(row.now))) < due_at:
-                    moved.append((stored, slot, due_at))
-            if moved:
-                sql.REWIND.count(
-                    ids=values.numbers(stored.id for stored, _, _ in moved),
-                    next_slots=values.numbers(microseconds(slot) for _, slot, _ in moved),
-                    histories=values.texts([stored.history.encode() for stored, _, _ in moved]),
-                )
-                store.notify_workers()
-        if moved:
-            stored, slot, due_at = moved[0]
+            moves = _lock_and_move(ids[start : start + MAX_SCHEDULES], now)
+        if moves:
+            example = moves[0]
             signals.schedule_rewound.send_robust(
-                sender=None, name=stored.name, count=len(moved), was_due_at=due_at, slot=slot
+                sender=None,
+                name=example.schedule.name,
+                count=len(moves),
+                was_due_at=example.was_due_at,
+                slot=example.slot,
             )
     return bool(ids)
+
+
+def _lock_and_move(ids: list[int], now: datetime | None) -> list[_Move]:
+    moves = []
+    for row in sql.LOCK_WAITING.rows(now=now, ids=ids):
+        schedule = store.read_row(row)
+        due_at = from_microseconds(row.due_at)
+        slot = _first_unfired_slot(schedule, from_microseconds(row.now))
+        if slot < due_at:  # Otherwise the slots until `due_at` have been fired, or the row has changed meanwhile.
+            moves.append(_Move(schedule, was_due_at=due_at, slot=slot))
+    if moves:
+        sql.REWIND.count(
+            ids=values.numbers(move.schedule.id for move in moves),
+            next_slots=values.numbers(microseconds(move.slot) for move in moves),
+            histories=values.texts([move.schedule.history.encode() for move in moves]),
+        )
+        store.notify_workers()
+    return moves
 
 
 def shorten_leases(lease: timedelta) -> None:
@@ -87,8 +107,12 @@ def shorten_leases(lease: timedelta) -> None:
     sql.SHORTEN_VERSIONS.count(lease=lease, margin=MAX_LEASE_DISAGREEMENT, limit=MAX_SCHEDULES)
 
 
-def _right_slot(stored: StoredSchedule, now: datetime) -> datetime:
-    timing, after = stored.definition.timing, now
-    if timing.cron and stored.last_slot is not None and stored.last_slot <= now:
-        after = max(now, stored.last_slot + MAX_ZONE_DISAGREEMENT)
-    return min(stored.next_slot, stored.history.next_slot(timing, timing.next_slot(after)))
+def _first_unfired_slot(schedule: StoredSchedule, now: datetime) -> datetime:
+    timing = schedule.definition.timing
+    after = now
+    if timing.cron and schedule.last_slot is not None and schedule.last_slot <= now:
+        # A host with other time zone data may have fired what this host takes for the next slot.
+        after = max(now, schedule.last_slot + MAX_ZONE_DISAGREEMENT)
+    future_slot = schedule.history.first_unfired(timing, timing.next_slot(after))
+    # A schedule that waits for a retry keeps the earlier slot that it failed to enqueue.
+    return min(schedule.next_slot, future_slot)

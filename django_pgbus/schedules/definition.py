@@ -52,21 +52,25 @@ class Target:
         )
 
     def load(self) -> AnyTask:
-        """Import the task and apply the options. Raises whatever importing it raises."""
+        """Return the task, ready to be enqueued. Raises whatever importing it raises."""
         return self.apply(self.find())
 
     def find(self) -> AnyTask:
         """Import the task. A feature may send a task that only other workers have, and then gets a placeholder."""
-        return (task_at(self.path) or missing_task(self.path)) if self.sender() else find_task(self.path)
+        if self.sender():
+            return task_at(self.path) or missing_task(self.path)
+        return find_task(self.path)
 
     def sender(self) -> Callable[[Definition, datetime], AnyTaskResult | None] | None:
         """Return the function with which a feature enqueues the job of a slot, or None for an ordinary task."""
-        modules = features.modules("schedules") if self.backend else ()
+        if not self.backend:
+            return None
+        modules = features.modules("schedules")
         return next((module.enqueue_slot for module in modules if self.backend == module.BACKEND), None)
 
     def apply(self, task: AnyTask) -> AnyTask:
         """Return the task with these options. Raises an error if its backend refuses them."""
-        if self.sender():
+        if self.sender():  # `backend` names the feature, and is no alias that using() would accept.
             return task
         options: dict[str, Any] = {"backend": self.backend, "queue_name": self.queue, "priority": self.priority}
         return task.using(**{name: value for name, value in options.items() if value is not None})
@@ -105,7 +109,7 @@ def check_actor(by: object) -> None:
 
 
 def check_task(task: object) -> None:
-    """Raise InvalidSchedule unless this is a task that can be scheduled."""
+    """Raise InvalidSchedule for anything but a task, and for options of `using()` that a schedule cannot store."""
     if isinstance(task, str):
         raise InvalidSchedule(
             "Expected a task, got a string. Import the task and pass it instead of its path.", field="task"
@@ -125,7 +129,7 @@ def check_task(task: object) -> None:
 
 
 def check_policies(missed: object, max_missed: object, overlap: object) -> None:
-    """Raise InvalidSchedule if `missed`, `max_missed` or `overlap` has an invalid value."""
+    """Raise InvalidSchedule, with the name of the first invalid argument as its `field`."""
     for name, value, choices in (("missed", missed, get_args(Missed)), ("overlap", overlap, get_args(Overlap))):
         if value not in choices:
             expected = ", ".join(map(repr, choices))

@@ -65,11 +65,12 @@ class CodeVersion:
         self.awaits_roll_back = False
         if not self.definitions:
             return True
-        if sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared == len(self.definitions):
+        listing_row_count = sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared
+        if listing_row_count == len(self.definitions):
             return True
-        unchanged, changed = self._compare()
-        complete = retrying(lambda: store.add_version(unchanged, self.fingerprint))
-        for definition in changed:
+        unchanged_rows, changed_definitions = self._compare()
+        is_complete = retrying(lambda: store.add_version(unchanged_rows, self.fingerprint))
+        for definition in changed_definitions:
             try:
                 with transaction.atomic(using=database()), bounded():
                     set_lock_timeout(lock_timeout)
@@ -78,70 +79,72 @@ class CodeVersion:
                 if is_connection_loss(error):
                     raise
                 if isinstance(error, OperationalError) and is_conflict(error):
-                    complete = False
+                    is_complete = False
                 else:
                     _report_failure(definition, error)
-        return complete
+        return is_complete
 
     def _compare(self) -> tuple[list[StoredSchedule], list[Definition]]:
         """Return the rows that only need to list this version, and the definitions that must be written."""
-        definitions = self._under_first_names()
-        stored = store.find(definition.name for definition in definitions)
+        definitions = self._with_row_names()
+        rows = store.find(definition.name for definition in definitions)
         now = store.database_now()
-        unchanged = []
-        changed = []
+        unchanged_rows = []
+        changed_definitions = []
         for definition in definitions:
-            row = stored.get(definition.name)
-            if row is None or not self._continues(row, definition, now):
-                changed.append(definition)
-            elif not self._is_current(row, definition):
-                unchanged.append(row)
-        return unchanged, changed
+            row = rows.get(definition.name)
+            if row is None or not self._can_continue(row, definition, now):
+                changed_definitions.append(definition)
+            elif not self._is_up_to_date(row, definition):
+                unchanged_rows.append(row)
+        return unchanged_rows, changed_definitions
 
-    def _continues(self, row: StoredSchedule, definition: Definition, now: datetime) -> bool:
-        """Return whether the row is this @recurring schedule, and keeps its next run time."""
-        return bool(row.declared_by) and row.definition == definition and not self._was_removed_on_purpose(row, now)
+    def _can_continue(self, row: StoredSchedule, definition: Definition, now: datetime) -> bool:
+        """Return whether the row already is this @recurring schedule, and may keep its next slot."""
+        return bool(row.declared_by) and row.definition == definition and not self._was_removed_long_ago(row, now)
 
-    def _under_first_names(self) -> list[Definition]:
-        """Return the definitions with the names of their rows. Two that descend from one schedule cannot share its row."""
-        names = [stored_name(definition.name) for definition in self.definitions]
-        return [
-            replace(definition, name=name) if name != definition.name and names.count(name) == 1 else definition
-            for definition, name in zip(self.definitions, names, strict=True)
-        ]
+    def _with_row_names(self) -> list[Definition]:
+        row_names = [stored_name(definition.name) for definition in self.definitions]
+        definitions = []
+        for definition, row_name in zip(self.definitions, row_names, strict=True):
+            # Two schedules that descend from one cannot share its row, so each keeps its own name.
+            takes_old_row = row_name != definition.name and row_names.count(row_name) == 1
+            definitions.append(replace(definition, name=row_name) if takes_old_row else definition)
+        return definitions
 
-    def _is_current(self, row: StoredSchedule, definition: Definition) -> bool:
+    def _is_up_to_date(self, row: StoredSchedule, definition: Definition) -> bool:
         return row.is_in_code and row.definition == definition and self.fingerprint in (row.declared_by or ())
 
     def _write(self, definition: Definition, *, may_roll_back: bool) -> None:
-        row = store.lock_or_insert(definition, [self.fingerprint], counts_from(definition))
-        if row is None or self._is_current(row, definition):
+        row = store.lock_or_insert(definition, declared_by=[self.fingerprint], since=counts_from(definition))
+        if row is None or self._is_up_to_date(row, definition):  # The row was inserted, or another worker wrote it.
             return
         versions = sql.VERSIONS.rows(version=self.fingerprint, fingerprints=row.declared_by or [], lease=self._lease)
+        newer_versions = [version for version in versions if version.is_newer]
         if row.definition == definition:
             declared_by = sorted({self.fingerprint, *(version.fingerprint for version in versions)})
-        elif any(version.is_newer and (version.is_alive or not may_roll_back) for version in versions):
-            self.awaits_roll_back |= not any(version.is_newer and version.is_renewed for version in versions)
+        elif any(version.is_alive or not may_roll_back for version in newer_versions):
+            # The newer definition stays. A version that nobody renews counts as alive only just after PostgreSQL's start.
+            if not any(version.is_renewed for version in newer_versions):
+                self.awaits_roll_back = True
             return
         else:
             declared_by = [self.fingerprint]
-        store.update(row, definition, declared_by, restart=self._was_removed_on_purpose(row))
-        if row.declared_by is None:
+        store.update(row, definition, declared_by, restart=self._was_removed_long_ago(row))
+        if row.declared_by is None:  # schedule() had created it at run time.
             signals.schedule_replaced.send_robust(sender=None, name=row.name, task=row.definition.target.path)
 
-    def _was_removed_on_purpose(self, row: StoredSchedule, now: datetime | None = None) -> bool:
-        """
-        Return whether the schedule was taken out of the code, and more than MAX_DEPLOY_GAP ago.
-
-        A schedule is also marked as removed when its workers are merely down, as between two runs of `runworker --burst`.
-        That does not count.
-        """
-        if row.removed_at is None or self.fingerprint in (row.declared_by or ()):
+    def _was_removed_long_ago(self, row: StoredSchedule, now: datetime | None = None) -> bool:
+        if row.removed_at is None:
+            return False
+        if self.fingerprint in (row.declared_by or ()):
+            # The schedule never left the code. Its workers were merely down, as between two runs of `runworker --burst`.
             return False
         return (now or store.database_now()) - row.removed_at > MAX_DEPLOY_GAP
 
 
 def _report_failure(definition: Definition, error: Exception) -> None:
+    # A database error may quote the row, whose arguments may be sensitive.
     failure = describe(error, scrub=lambda text: text.replace(definition.payload, "..."))
     signals.schedule_failed.send_robust(
         sender=None,

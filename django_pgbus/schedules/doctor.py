@@ -20,14 +20,14 @@ def check() -> Findings:
     counts = stats.counts()
     problems = [*_broken_modules(), *_not_stored(), *_late(), *_ahead(), *_failing(), *_missing_tasks()]
     yield from problems
-    if counts["failing"].number > MAX_FINDINGS:
+    if counts["failing"].number > MAX_FINDINGS:  # Not all of them were listed above.
         text = f"{counts['failing']} schedules are failing in total"
         grade = Grade.FAIL if any(finding.grade is Grade.FAIL for finding in problems) else Grade.WARN
         yield Finding(grade, SUBJECT, text, "The Schedules page of the admin lists them.")
     if not problems:
         yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none late")
-    if removed := stats.newest(state="removed", limit=1):
-        name = removed[0].definition.name
+    if removed_schedules := stats.newest(state="removed", limit=1):
+        name = removed_schedules[0].definition.name
         yield Finding(
             Grade.OK,
             SUBJECT,
@@ -50,14 +50,16 @@ def _broken_modules() -> Findings:
 
 def _not_stored() -> Findings:
     """Report schedules that are declared in code but have no database row, which the lateness check cannot see."""
-    declared = [stored_name(name) for name in list(registry.registry.declarations)]
-    if declared and (missing := sorted(set(declared) - store.find(declared).keys())):
+    names = [stored_name(name) for name in list(registry.registry.declarations)]
+    if not names:
+        return
+    if missing_names := sorted(set(names) - store.find(names).keys()):
         yield Finding(
             Grade.WARN,
             SUBJECT,
-            f"no worker has stored {len(missing)} of the schedules in this code, such as {missing[0]!r}",
+            f"no worker has stored {len(missing_names)} of the schedules in this code, such as {missing_names[0]!r}",
             "Start or restart `manage.py runworker` with this code. Workers import each app's tasks and schedules modules.",
-            missing[0],
+            missing_names[0],
         )
 
 
@@ -74,16 +76,17 @@ def _late() -> Findings:
 
 
 def _ahead() -> Findings:
-    if ahead := clock.find_ahead():
-        count = sum(len(schedules.ids) for schedules in ahead)
+    if groups := clock.find_ahead():
+        count = sum(len(group.ids) for group in groups)
+        example = groups[0]
         yield Finding(
             Grade.WARN,
             SUBJECT,
-            f"{count:,} will pass over their next slot; {ahead[0].name!r} is not due until "
-            f"{ahead[0].due_at:%Y-%m-%d %H:%M:%S} UTC",
+            f"{count:,} will pass over their next slot; {example.name!r} is not due until "
+            f"{example.due_at:%Y-%m-%d %H:%M:%S} UTC",
             "Check the clock of the database server. If it was ahead and is right now, a running worker moves each schedule "
             "back within a minute. Slots that have already run do not run again.",
-            ahead[0].name,
+            example.name,
         )
 
 
@@ -91,7 +94,8 @@ def _failing() -> Findings:
     # The stored error is not printed: it may quote arguments, and this output often ends up in deployment logs.
     for schedule in stats.newest(state="failing", limit=MAX_FINDINGS):
         definition = schedule.definition
-        if not schedule.error:  # Only a warning, so that a dead letter does not block the deployment of its fix.
+        if not schedule.error:
+            # The schedule fires, but its last job is a dead letter. That must not block the deployment of its fix.
             text = f"the jobs of {definition.name!r} are failing"
             yield Finding(Grade.WARN, SUBJECT, text, "Run `manage.py pgbus errors` to see why.", definition.name)
             continue
@@ -105,23 +109,21 @@ def _failing() -> Findings:
 
 
 def _missing_tasks() -> Findings:
-    found = 0
-    for scheduled in stats.run_time_tasks():
+    finding_count = 0
+    for scheduled_task in stats.run_time_tasks():
         try:
-            find_task(scheduled.task)
-        except (
-            Exception,
-            SystemExit,
-        ) as error:  # Importing the task runs the project's code, which can raise anything.
+            find_task(scheduled_task.task)
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
             yield Finding(
                 Grade.FAIL,
                 SUBJECT,
-                f"{scheduled.task} cannot be imported, but has {scheduled.number:,} schedule(s), such as "
-                f"{scheduled.name!r}: {_summary(error)}",
+                f"{scheduled_task.task} cannot be imported, but has {scheduled_task.number:,} schedule(s), such as "
+                f"{scheduled_task.name!r}: {_summary(error)}",
                 "Deploy the code that has the task, call schedule() with its new path, or call unschedule().",
-                scheduled.task,
+                scheduled_task.task,
             )
-            if (found := found + 1) == MAX_FINDINGS:
+            finding_count += 1
+            if finding_count == MAX_FINDINGS:
                 return
 
 

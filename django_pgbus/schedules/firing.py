@@ -1,18 +1,21 @@
 """
-Enqueue a job for each slot (scheduled run time) that is due.
+Fire schedules: enqueue a job for each slot that is due.
 
 One transaction locks a batch of due schedules, enqueues their jobs and stores their next slots. Other workers skip the
 locked rows, and a crash rolls everything back, so each slot is enqueued exactly once.
 
 Schedules of the same task are enqueued together in one savepoint. If that fails, each is tried in its own savepoint, so a
 broken schedule stops no other. It keeps its slot and is tried again later.
+
+A due slot that gets no job is recorded as a *skip*, with its reason. A schedule's *history* lists the periods in which it
+has fired, so that no slot repeats after the clock has moved back.
 """
 
 from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -50,7 +53,7 @@ from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
 MAX_JOBS: Final = 2000  # Jobs per transaction. The schedule that reaches this limit is still enqueued in full.
-# Time limit for working out the due run times of one batch, which is slow if many cron schedules are overdue.
+# Time limit for working out the due slots of one batch, which is slow if many cron schedules are overdue.
 MAX_PLANNING_SECONDS: Final = 0.5
 RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
 RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
@@ -59,7 +62,7 @@ EXCLUDE_TASK_SECONDS: Final = 60.0
 
 @dataclass(slots=True, kw_only=True)
 class Fired:
-    """The jobs and errors of one `Firer.fire()` call. `schedules` counts those moved to their next run time or postponed."""
+    """The jobs and errors of one `Firer.fire()` call. `schedules` counts those moved to their next slot or postponed."""
 
     schedules: int = 0
     results: list[AnyTaskResult] = field(default_factory=list)
@@ -68,34 +71,42 @@ class Fired:
 
 @dataclass(slots=True)
 class _Due:
-    """A locked schedule, its run times that are due, and the results of enqueuing their jobs."""
+    """A locked schedule with due slots."""
 
     stored: StoredSchedule
     slots: DueSlots
     history: History  # including `slots`
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    outcomes: list[ResultOrError | None] = field(default_factory=list)  # one per run time in `to_enqueue`
+    outcomes: list[ResultOrError | None] = field(default_factory=list)  # one for each slot in `to_enqueue`
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
         if self.stored.definition.overlap != "skip":
             return self.slots.to_enqueue
-        # Only the first run time gets a job, because the jobs of later ones would overlap with it.
-        return () if self.unfinished_job_id else self.slots.to_enqueue[:1]
+        if self.unfinished_job_id:
+            return ()
+        return self.slots.to_enqueue[:1]  # The jobs of later slots would overlap with the first one's.
+
+    def new_jobs(self) -> Iterator[tuple[datetime, AnyTaskResult]]:
+        """Yield (slot, result). A slot has no job if a rule has refused it, or if the feature that sends it stored none."""
+        for slot, outcome in zip(self.to_enqueue, self.outcomes, strict=True):
+            if outcome is not None and not isinstance(outcome, Exception):
+                yield slot, outcome
 
 
 class Firer:
     """Enqueues the jobs of due schedules: those that this process's code declares, and all that were created at run time."""
 
     def __init__(self, version: str) -> None:
-        self._version = version
+        self._code_version = version
         # Tasks that this process failed to import, each with the monotonic time until which its schedules are ignored.
         self._excluded_until: dict[str, float] = {}
 
     def next_due(self, after: datetime | None = None) -> tuple[datetime, datetime | None]:
-        """Return the database's time, and when the next schedule is due. Locks: none."""
-        row = sql.NEXT_DUE.row(after=after, version=self._version, excluded_tasks=self._excluded_tasks())
-        return from_microseconds(row.now), None if row.due_at is None else from_microseconds(row.due_at)
+        """Return the database's time, and the earliest due time that is later than `after`, if any. Locks: none."""
+        row = sql.NEXT_DUE.row(after=after, version=self._code_version, excluded_tasks=self._excluded_tasks())
+        due_at = None if row.due_at is None else from_microseconds(row.due_at)
+        return from_microseconds(row.now), due_at
 
     def fire(self, now: datetime | None = None) -> Fired:
         """
@@ -108,13 +119,13 @@ class Firer:
         is_nested = connection.in_atomic_block
         with transaction.atomic(using=database()), bounded():
             rows = sql.LOCK_DUE.rows(
-                now=now, version=self._version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
+                now=now, version=self._code_version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
             )
             if not rows:
                 return Fired()
             if not is_nested:
                 set_lock_timeout(BATCH_LOCK_TIMEOUT)
-            batch = _Batch(from_microseconds(rows[0].now), limits_waits=not is_nested)
+            batch = _Batch(from_microseconds(rows[0].now), may_set_lock_timeout=not is_nested)
             batch.fire([store.read_row(row) for row in rows])
             isolate_commit_hooks(connection, _report_hook_failure)
         self._excluded_until |= dict.fromkeys(batch.unknown_tasks, time.monotonic() + EXCLUDE_TASK_SECONDS)
@@ -128,32 +139,32 @@ class Firer:
 
 
 class _Batch:
-    """The work of one transaction: enqueue the jobs of the locked schedules and store their next run times."""
+    """The work of one transaction: enqueue the jobs of the locked schedules and store their next slots."""
 
-    def __init__(self, now: datetime, *, limits_waits: bool) -> None:
+    def __init__(self, now: datetime, *, may_set_lock_timeout: bool) -> None:
         self.fired = Fired()
         self.unknown_tasks: list[str] = []
         self._now = now
-        self._limits_waits = limits_waits
+        self._may_set_lock_timeout = may_set_lock_timeout
         self._signals: list[tuple[signals.Signal, dict[str, object]]] = []
 
     def fire(self, schedules: Sequence[StoredSchedule]) -> None:
-        done: list[_Due] = []
+        fired_schedules: list[_Due] = []
         for target, group in self._plan(schedules).items():
             if (task := self._load(target, [due.stored for due in group])) is not None:
-                done += self._enqueue(task, group)
-        if done:
-            self._advance(done)
+                fired_schedules += self._enqueue(task, group)
+        if fired_schedules:
+            self._advance(fired_schedules)
 
     def send_signals(self) -> None:
-        for signal, named in self._signals:
-            signal.send_robust(sender=None, **named)
+        for signal, arguments in self._signals:
+            signal.send_robust(sender=None, **arguments)
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
-        """Work out the due run times and group the schedules by task. Stop at MAX_JOBS or MAX_PLANNING_SECONDS."""
-        unfinished = jobs.unfinished_jobs(schedules)
+        unfinished_job_ids = jobs.unfinished_jobs(schedules)
         groups: dict[Target, list[_Due]] = defaultdict(list)
-        planned, deadline = 0, time.monotonic() + MAX_PLANNING_SECONDS
+        job_count = 0
+        deadline = time.monotonic() + MAX_PLANNING_SECONDS
         for stored in schedules:
             definition = stored.definition
             try:
@@ -162,14 +173,13 @@ class _Batch:
             except Exception as error:  # The row was edited by hand, or this host lacks its time zone.
                 self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR)
                 continue
-            groups[definition.target].append(_Due(stored, slots, history, unfinished.get(stored.id)))
-            planned += len(slots.to_enqueue)
-            if planned >= MAX_JOBS or time.monotonic() >= deadline:
-                break
+            groups[definition.target].append(_Due(stored, slots, history, unfinished_job_ids.get(stored.id)))
+            job_count += len(slots.to_enqueue)
+            if job_count >= MAX_JOBS or time.monotonic() >= deadline:
+                break  # The other schedules stay due, for the next transaction.
         return groups
 
     def _load(self, target: Target, schedules: Sequence[StoredSchedule]) -> AnyTask | None:
-        """Return the task of these schedules, or record why it cannot be loaded."""
         try:
             task = target.find()
         except (Exception, SystemExit) as error:
@@ -185,7 +195,7 @@ class _Batch:
             return None
 
     def _enqueue(self, task: AnyTask, group: list[_Due]) -> list[_Due]:
-        """Enqueue the jobs of these schedules. Return the schedules for which that worked."""
+        """Return the schedules that may advance to their next slot. The others are postponed."""
         slots = [(due.stored.definition, slot) for due in group for slot in due.to_enqueue]
         if not slots:
             return group
@@ -200,55 +210,61 @@ class _Batch:
             # The lost connection may be one that the project's code opened to another database, so check ours.
             if is_connection_loss(error) and not connections[database()].is_usable():
                 raise
-            if is_conflict(error) and self._limits_waits:
+            if is_conflict(error) and self._may_set_lock_timeout:
                 # Shorten the lock timeout for the rest of the batch: many schedules may be blocked by the same transaction.
                 set_lock_timeout(ITEM_LOCK_TIMEOUT)
             if len(group) > 1:
-                return [done for due in group for done in self._enqueue(task, [due])]
-            stored = group[0].stored
-            # Another open transaction has locked the job's uniqueness key or concurrency limit. Try again shortly.
-            if is_conflict(error):
-                self.fired.schedules += sql.POSTPONE.count(
-                    ids=[stored.id], error=None, retry_at=self._now + RETRY_AFTER_LOCK
-                )
-            else:
-                self._record_error([stored], error, self._now + RETRY_AFTER_ERROR, _scrubber(task, stored))
+                return [fired for due in group for fired in self._enqueue(task, [due])]
+            self._postpone(task, group[0].stored, error)
             return []
         for due in group:
             due.outcomes = [next(outcomes) for _ in due.to_enqueue]
         return group
 
-    def _advance(self, done: Sequence[_Due]) -> None:
-        """Store each schedule's next run time, last job and skipped runs in one statement, and queue the skip signals."""
-        slots: list[str | None] = []
-        job_ids: list[str | None] = []
-        records: list[str | None] = []
+    def _postpone(self, task: AnyTask, stored: StoredSchedule, error: BaseException) -> None:
+        if is_conflict(error):
+            # Another open transaction has locked the job's uniqueness key or concurrency limit. Try again shortly.
+            retry_at = self._now + RETRY_AFTER_LOCK
+            self.fired.schedules += sql.POSTPONE.count(ids=[stored.id], error=None, retry_at=retry_at)
+        else:
+            self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR, scrub=_scrubber(task, stored))
+
+    def _advance(self, fired_schedules: Sequence[_Due]) -> None:
+        # One statement updates all schedules, from one array for each column. None keeps the stored value.
+        last_slots: list[str | None] = []
+        last_job_ids: list[str | None] = []
+        skip_records: list[str | None] = []
         histories: list[str] = []
         new_jobs: list[tuple[StoredSchedule, int]] = []
-        for due in done:
+        for due in fired_schedules:
             runs = []
-            for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
-                if outcome is not None and not isinstance(outcome, Exception):
-                    self.fired.results.append(outcome)
-                    new_jobs.append((due.stored, int(outcome.id)))
-                    runs.append(Run(int(outcome.id), slot))
-            slots.append(str(microseconds(runs[-1].slot)) if runs else None)
-            job_ids.append(str(runs[-1].job_id) if runs else None)
+            for slot, result in due.new_jobs():
+                self.fired.results.append(result)
+                new_jobs.append((due.stored, int(result.id)))
+                runs.append(Run(int(result.id), slot))
+            last_slots.append(str(microseconds(runs[-1].slot)) if runs else None)
+            last_job_ids.append(str(runs[-1].job_id) if runs else None)
             histories.append(due.history.encode(*runs))
-            skips = merge_skips([], _skips_of(due))[::-1]
-            records.append(encode_skips(merge_skips(read_skips(due.stored.skips), skips)) if skips else None)
-            for skip in skips:
-                named = {"name": due.stored.name, "task": due.stored.definition.target.path, "reason": skip.reason}
-                self._signals.append((signals.slots_skipped, {**named, "slot": skip.last, "count": skip.count}))
+            skip_records.append(self._record_skips(due))
         self.fired.schedules += sql.ADVANCE.count(
-            ids=values.numbers(due.stored.id for due in done),
-            next_slots=values.numbers(microseconds(due.slots.next_slot) for due in done),
-            slots=values.texts(slots),
-            job_ids=values.texts(job_ids),
-            skips=values.texts(records),
+            ids=values.numbers(due.stored.id for due in fired_schedules),
+            next_slots=values.numbers(microseconds(due.slots.next_slot) for due in fired_schedules),
+            slots=values.texts(last_slots),
+            job_ids=values.texts(last_job_ids),
+            skips=values.texts(skip_records),
             histories=values.texts(histories),
         )
         jobs.track(new_jobs)
+
+    def _record_skips(self, due: _Due) -> str | None:
+        """Queue a signal for each new skip. Return the new value of the `skips` column, or None if it stays."""
+        newest_first = merge_skips([], _skips_of(due))
+        if not newest_first:
+            return None
+        oldest_first = newest_first[::-1]
+        for skip in oldest_first:
+            self._queue_signal(signals.slots_skipped, due.stored, reason=skip.reason, slot=skip.last, count=skip.count)
+        return encode_skips(merge_skips(read_skips(due.stored.skips), oldest_first))
 
     def _record_error(
         self,
@@ -262,31 +278,44 @@ class _Batch:
         self.fired.schedules += sql.POSTPONE.count(ids=ids, error=failure.traceback, retry_at=retry_at)
         self.fired.errors.append(error)
         # Announce an error when it first occurs, not at every retry.
-        if new := [stored for stored in schedules if _last_line(stored.error) != _last_line(failure.traceback)]:
-            named = {"name": new[0].name, "task": new[0].definition.target.path, "count": len(new)}
-            self._signals.append(
-                (signals.schedule_failed, {**named, "traceback": failure.traceback, "exc_info": failure.exc_info})
+        newly_failing = [stored for stored in schedules if _last_line(stored.error) != _last_line(failure.traceback)]
+        if newly_failing:
+            self._queue_signal(
+                signals.schedule_failed,
+                newly_failing[0],
+                count=len(newly_failing),
+                traceback=failure.traceback,
+                exc_info=failure.exc_info,
             )
+
+    def _queue_signal(self, signal: signals.Signal, stored: StoredSchedule, **arguments: object) -> None:
+        self._signals.append((signal, {"name": stored.name, "task": stored.definition.target.path, **arguments}))
 
 
 def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
     """Return the due slots of a schedule, without those that it fired while the clock was wrong."""
-    definition, first, missed = stored.definition, stored.next_slot, None
+    definition = stored.definition
     timing = definition.timing
-    if passed := stored.history.last_passed(first, now):
+    first_slot = stored.next_slot
+    missed_before_period = None
+    if fired_period := stored.history.latest_period_between(first_slot, now):
+        period_start, period_end = fired_period
         # Catch up only from the end of that period. The slots before it may be those of a clock that was behind.
-        if first < passed[0]:
-            missed = SlotRange(first=first, last=passed[0] - TICK, count=None)
-        first = timing.next_slot(passed[1])
-    if first > now:
-        return DueSlots(to_enqueue=(), missed=missed, next_slot=stored.history.next_slot(timing, first))
-    slots = due_slots(timing, first, now, definition.missed, definition.max_missed)
-    return replace(slots, missed=slots.missed or missed, next_slot=stored.history.next_slot(timing, slots.next_slot))
+        if first_slot < period_start:
+            missed_before_period = SlotRange(first=first_slot, last=period_start - TICK, count=None)
+        first_slot = timing.next_slot(period_end)
+    if first_slot > now:
+        next_slot = stored.history.first_unfired(timing, first_slot)
+        return DueSlots(to_enqueue=(), missed=missed_before_period, next_slot=next_slot)
+    slots = due_slots(timing, first_slot, now, definition.missed, definition.max_missed)
+    next_slot = stored.history.first_unfired(timing, slots.next_slot)
+    return replace(slots, missed=slots.missed or missed_before_period, next_slot=next_slot)
 
 
 def _skips_of(due: _Due) -> list[Skip]:
-    """Return the run times of a schedule that got no job, each with the reason, oldest first."""
-    last_job_id, skips = due.stored.last_job_id, []
+    """Return the skips oldest first. Each names the job before it, so that skips with a job between them stay apart."""
+    last_job_id = due.stored.last_job_id
+    skips = []
 
     def skip(slot: datetime, reason: Reason, job_id: int | None = None) -> None:
         skips.append(Skip(first=slot, last=slot, count=1, reason=reason, job_id=job_id, after_job_id=last_job_id))
@@ -297,13 +326,14 @@ def _skips_of(due: _Due) -> list[Skip]:
         )
     for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
         if isinstance(outcome, JobNotUnique):
-            skip(slot, "not_unique", int(outcome.holder) if outcome.holder else None)
+            skip(slot, "not_unique", job_id=int(outcome.holder) if outcome.holder else None)
         elif isinstance(outcome, ConcurrencyLimitExceeded):
             skip(slot, "concurrency_limit")
         elif outcome is not None:
             last_job_id = int(outcome.id)
+    # With overlap="skip", `due.to_enqueue` has only the first of the due slots, or none.
     for slot in due.slots.to_enqueue[len(due.to_enqueue) :]:
-        skip(slot, "overlap", due.unfinished_job_id or last_job_id)
+        skip(slot, "overlap", job_id=due.unfinished_job_id or last_job_id)
     return skips
 
 

@@ -4,7 +4,11 @@ Remember which slots (run times) a schedule has fired, so that a wrong clock nei
 The history is a list of periods in which every slot was fired. An outage, a pause or a jump of the clock starts a new
 period. After the clock has moved back, the schedule continues at the first slot that is in no period.
 
-The history also lists the schedule's most recent jobs.
+The history also lists the schedule's most recent jobs, its *runs*. The `history` column has times in microseconds:
+
+    {"periods": [[first, last], ...], "last_job_id": 17, "runs": [[job id, slot, is manual], ...]}
+
+Workers of 0.2.0 do not know this column. They update only the row's `last_slot` and `last_job_id`.
 """
 
 from __future__ import annotations
@@ -13,6 +17,7 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres.values import from_microseconds, microseconds
@@ -35,9 +40,9 @@ class Run(NamedTuple):
 
 
 def read_runs(history: Any, last_job_id: int | None, last_slot: datetime | None) -> list[Run]:
-    """Return the runs in a decoded `history` column, newest first. A worker of 0.2.0 stores only the last job."""
-    stored = history.get("runs", ()) if isinstance(history, dict) else ()
-    runs = [Run(id, from_microseconds(slot), manual) for id, slot, manual in stored]
+    """Return the runs in a decoded `history` column, newest first, with a last job that a worker of 0.2.0 has enqueued."""
+    stored_runs = history.get("runs", ()) if isinstance(history, dict) else ()
+    runs = [Run(id, from_microseconds(slot), manual) for id, slot, manual in stored_runs]
     if last_job_id and last_slot and last_job_id not in [run.job_id for run in runs]:
         runs.insert(0, Run(last_job_id, last_slot))
     return runs
@@ -53,61 +58,86 @@ class History:
     @classmethod
     def of(cls, row: Any) -> History:
         """Return the history in a row of pgbus_schedules, including what workers of 0.2.0 have fired since it was stored."""
-        stored = json.loads(row.history or "{}")
-        periods = [(from_microseconds(first), from_microseconds(last)) for first, last in stored.get("periods", ())]
-        if row.last_slot is not None and row.last_job_id != stored.get("last_job_id"):
-            # Those workers store only the last slot. Assume that they fired all earlier ones that they did not miss.
-            last = min(from_microseconds(row.last_slot), from_microseconds(row.next_slot) - TICK)
-            starts = [from_microseconds(row.created_at), *(end for _, end in periods)]
-            first = max((start for start in starts if start <= last), default=last)
-            for skip in reversed(read_skips(row.skips)):
-                if skip.reason == "missed" and first <= skip.first and skip.last < last:
-                    periods.append((first, max(first, skip.first - TICK)))
-                    first = skip.last + TICK
-            periods.append((first, last))
+        column = json.loads(row.history or "{}")
+        periods = [(from_microseconds(first), from_microseconds(last)) for first, last in column.get("periods", ())]
+        if row.last_slot is not None and row.last_job_id != column.get("last_job_id"):
+            periods += _periods_of_old_workers(row, periods)
         last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
-        return cls(_united(periods), read_runs(stored, row.last_job_id, last_slot))
+        return cls(_merge_overlapping(periods), read_runs(column, row.last_job_id, last_slot))
 
-    def encode(self, *new: Run) -> str:
+    def encode(self, *new_runs: Run) -> str:
         """Return the value of the `history` column for a row that gets these new jobs, given oldest first."""
         periods = [[microseconds(first), microseconds(last)] for first, last in self.periods]
-        runs = [[id, microseconds(slot), manual] for id, slot, manual in [*reversed(new), *self.runs][:MAX_RUNS]]
-        return json.dumps({"periods": periods, "last_job_id": runs[0][0] if runs else None, "runs": runs})
+        newest_runs = [*reversed(new_runs), *self.runs][:MAX_RUNS]
+        runs = [[run.job_id, microseconds(run.slot), run.manual] for run in newest_runs]
+        last_job_id = newest_runs[0].job_id if newest_runs else None
+        return json.dumps({"periods": periods, "last_job_id": last_job_id, "runs": runs})
 
-    def next_slot(self, timing: Timing, slot: datetime) -> datetime:
+    def first_unfired(self, timing: Timing, slot: datetime) -> datetime:
         """Return `slot` if it has not been fired, or else the first later slot that has not."""
         for first, last in self.periods:
             if first <= slot <= last:
                 slot = timing.next_slot(last)
         return slot
 
-    def last_passed(self, slot: datetime, now: datetime) -> Period | None:
-        """Return the latest period that has slots from `slot` to `now`. There is one only after a wrong clock."""
-        return next(((first, last) for first, last in reversed(self.periods) if first <= now and slot <= last), None)
+    def latest_period_between(self, next_slot: datetime, now: datetime) -> Period | None:
+        """Return None unless slots that seem to be due have been fired already, which happens only after a wrong clock."""
+        for first, last in reversed(self.periods):
+            if first <= now and next_slot <= last:
+                return first, last
+        return None
 
     def with_slots(self, timing: Timing, slots: Sequence[datetime]) -> History:
-        """Return the history with these consecutive slots added."""
+        """Return a copy with at most MAX_PERIODS periods. The slots must be consecutive."""
         if not slots:
             return self
         first, last = slots[0], slots[-1]
-        previous = max((end for _, end in self.periods if end < first), default=None)
-        if previous is not None and timing.next_slot(previous) >= first:
-            first = previous
-        periods = _united([*self.periods, (first, last)])
+        previous_end = max((end for _, end in self.periods if end < first), default=None)
+        if previous_end is not None and timing.next_slot(previous_end) >= first:
+            first = previous_end  # No slot lies between, so that period continues.
+        periods = _merge_overlapping([*self.periods, (first, last)])
         while len(periods) > MAX_PERIODS:
-            # Close the shortest gap in the older half, but not the one in which the schedule continues. A long gap may be a
-            # jump of the clock that is still to be corrected.
-            older = [index for index in range(MAX_PERIODS // 2) if not periods[index][0] <= last <= periods[index][1]]
-            index = min(older, key=lambda index: periods[index + 1][0] - periods[index][1])
-            periods[index : index + 2] = [(periods[index][0], periods[index + 1][1])]
+            _close_one_gap(periods, last_fired_slot=last)
         return replace(self, periods=periods)
 
 
-def _united(periods: Iterable[Period]) -> list[Period]:
-    united: list[Period] = []
+def _periods_of_old_workers(row: Any, known_periods: Sequence[Period]) -> list[Period]:
+    """Assume that workers of 0.2.0 have fired every slot up to `last_slot`, except those that they recorded as missed."""
+    # The next slot is unfired, even if `last_slot` is the later time of a manual run.
+    last = min(from_microseconds(row.last_slot), from_microseconds(row.next_slot) - TICK)
+    possible_starts = [from_microseconds(row.created_at), *(end for _, end in known_periods)]
+    first = max((start for start in possible_starts if start <= last), default=last)
+    periods = []
+    for skip in reversed(read_skips(row.skips)):
+        if skip.reason == "missed" and first <= skip.first and skip.last < last:
+            periods.append((first, max(first, skip.first - TICK)))
+            first = skip.last + TICK
+    periods.append((first, last))
+    return periods
+
+
+def _close_one_gap(periods: list[Period], last_fired_slot: datetime) -> None:
+    """
+    Close the shortest gap in the older half, because a long gap may be a jump of the clock that is still to be corrected.
+
+    The gap after `last_fired_slot` stays open, because the schedule continues in it.
+    """
+    gap_lengths = {}
+    for index, ((start, end), (next_start, _)) in enumerate(pairwise(periods[: MAX_PERIODS // 2 + 1])):
+        if not start <= last_fired_slot <= end:
+            gap_lengths[index] = next_start - end
+    index = min(gap_lengths, key=lambda index: gap_lengths[index])
+    (start, _), (_, end) = periods[index : index + 2]
+    periods[index : index + 2] = [(start, end)]
+
+
+def _merge_overlapping(periods: Iterable[Period]) -> list[Period]:
+    merged_periods: list[Period] = []
     for first, last in sorted(periods):
-        if united and first <= united[-1][1]:
-            united[-1] = (united[-1][0], max(last, united[-1][1]))
-        else:
-            united.append((first, last))
-    return united
+        if merged_periods:
+            previous_first, previous_last = merged_periods[-1]
+            if first <= previous_last:
+                merged_periods[-1] = (previous_first, max(last, previous_last))
+                continue
+        merged_periods.append((first, last))
+    return merged_periods

@@ -59,7 +59,8 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
     If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result. None means
     that a feature, which sends the jobs of these schedules itself, has stored no job.
     """
-    if send := slots[0][0].target.sender():
+    first_definition, _ = slots[0]  # All these schedules have the same target.
+    if send := first_definition.target.sender():
         return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
     calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
     times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]
@@ -67,7 +68,11 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
 
 
 def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
-    """Return the id of an unfinished job by the id of each schedule that has one. Locks: schedule_jobs."""
+    """
+    Return {schedule id: job id} for the schedules with overlap="skip" that have an unfinished job.
+
+    This also starts to track their jobs that have no row, and deletes the rows of ended ones. Locks: schedule_jobs.
+    """
     ids = [schedule.id for schedule in schedules if schedule.definition.overlap == "skip" and schedule.last_job_id]
     if not ids:
         return {}
@@ -77,6 +82,6 @@ def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
 
 def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
     """Record the id of each new job for its schedule. Call `unfinished_jobs()` first, to keep track of earlier jobs."""
-    if tracked := [(stored.id, id) for stored, id in jobs if stored.definition.overlap == "skip"]:
-        schedule_ids, job_ids = zip(*tracked, strict=True)
+    if id_pairs := [(stored.id, job_id) for stored, job_id in jobs if stored.definition.overlap == "skip"]:
+        schedule_ids, job_ids = zip(*id_pairs, strict=True)
         sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

@@ -32,6 +32,7 @@ SKIP_REASONS = {
 
 @logs_signal(signals.slots_skipped)
 def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None, **kwargs: Any) -> None:
+    # `slot` is the last one that was skipped. `count` is None if there were too many to count.
     slots = "the slot" if count == 1 else f"{count or 'many'} slots up to"
     # Warn only if a scheduled run was missed. A run skipped for another reason is what the schedule's options ask for.
     level = WARNING if reason == "missed" else INFO

@@ -1,4 +1,10 @@
-"""The loop that enqueues scheduled jobs. It has its own thread and connection, so slow maintenance does not delay them."""
+"""
+The loop that enqueues scheduled jobs. It has its own thread and connection, so slow maintenance does not delay them.
+
+It also *syncs*: it writes the @recurring schedules of this process's code to the table, and renews the record that this
+code is running (`deploys.py`). To *roll back* is to overwrite a schedule that newer code wrote, once that code has stopped.
+A *clock check* moves back the schedules whose next slot was computed while the database's clock was ahead (`clock.py`).
+"""
 
 from __future__ import annotations
 
@@ -48,7 +54,7 @@ class Scheduler(ConnectedLoop):
         self._next_sync = 0.0
         self._next_clock_check = math.inf  # The first check follows the first connection.
         self._next_full_clock_check = 0.0
-        self._may_roll_back_at = 0.0  # from when this code may overwrite schedules that newer code wrote
+        self._may_roll_back_at = 0.0
 
         self._has_connected = False
         self._last_now: datetime | None = None  # the database's time at the previous step
@@ -56,7 +62,7 @@ class Scheduler(ConnectedLoop):
         self.burst_done_at: float | None = None  # monotonic time at which `--burst` finished enqueuing scheduled jobs
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
-        """Record whether any schedule exists in the database. The heartbeat thread calls this after each heartbeat."""
+        """The heartbeat thread reports this after each heartbeat, so that an idle scheduler needs no connection."""
         # A notification overrides `has_rows=False`: the heartbeat may have read the table just before the first schedule
         # was committed.
         if self._notified:
@@ -83,6 +89,7 @@ class Scheduler(ConnectedLoop):
             return super().step()
         self.disconnect()
         self.outage.leave(self)
+        # A burst cannot end before the first heartbeat has reported whether any schedule exists.
         if self._plan.burst and self._table_has_rows is not None:
             self._end_burst()
         return MAX_WAIT_SECONDS
@@ -123,13 +130,11 @@ class Scheduler(ConnectedLoop):
         return min(wait, self._next_sync - time.monotonic())
 
     def _sync_if_due(self) -> None:
-        """Once per heartbeat interval, record that this code's @recurring schedules are in use and update their rows."""
         if (now := time.monotonic()) >= self._next_sync:
-            complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
-            self._next_sync = time.monotonic() + (self._plan.beat if complete else SYNC_RETRY_SECONDS)
+            is_complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)  # False if a row was locked.
+            self._next_sync = time.monotonic() + (self._plan.beat if is_complete else SYNC_RETRY_SECONDS)
 
     def _check_clock(self, *, stepped_back: bool) -> None:
-        """Undo the effects of a wrong database clock. This runs once a minute, and when that clock has stepped back."""
         self._next_clock_check = time.monotonic() + CLOCK_CHECK_SECONDS
         clock.shorten_leases(timedelta(seconds=self._plan.lease))
         needs_full_check = stepped_back or time.monotonic() >= self._next_full_clock_check
@@ -139,10 +144,13 @@ class Scheduler(ConnectedLoop):
             self._next_full_clock_check = 0.0 if was_wrong else time.monotonic() + FULL_CLOCK_CHECK_SECONDS
 
     def _work_in_burst(self, now: datetime, due_at: datetime | None) -> float:
+        # Fire only what was due at the start, so that a frequent schedule cannot keep the burst from ending.
         self._burst_began = self._burst_began or now
         if due_at is not None and due_at <= self._burst_began and self._fire(self._burst_began):
             return 0.0
-        if self._version.awaits_roll_back:  # On a database that starts on demand, no later burst would do better.
+        if self._version.awaits_roll_back:
+            # Newer code counts as running for one lease after PostgreSQL's start. Wait that out, because on a database
+            # that starts on demand, every later burst would find the same.
             return self._next_sync - time.monotonic()
         self._end_burst()
         return 0.0
@@ -155,4 +163,4 @@ class Scheduler(ConnectedLoop):
         try:
             return bool(self._firer.fire(now).schedules)
         finally:
-            self.close_other_connections()
+            self.close_other_connections()  # A key function or a signal receiver may have used another database.

@@ -18,7 +18,7 @@ COUNT: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the lateness of the most overdue schedule, and count the schedules in each state."""
+    """Set both metrics from one query. A state that no schedule has is reported as 0."""
     counts, lateness = stats.counts_and_lateness()
     readings.set(LATENESS, lateness)
     for state, count in counts.items():

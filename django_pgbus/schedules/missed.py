@@ -1,4 +1,9 @@
-"""Decide which due slots (run times) of a schedule are enqueued and which are skipped as missed. No database access."""
+"""
+Decide which due slots (run times) of a schedule are enqueued and which are skipped as missed. No database access.
+
+After an outage, several slots are due. The policy `missed` then enqueues the "latest" one, "all" of the last `max_missed`,
+or with "skip" only one that is still on time.
+"""
 
 from __future__ import annotations
 
@@ -40,19 +45,19 @@ class DueSlots:
 @lru_cache(maxsize=256)  # Cached, because schedules that are due together often have the same timing.
 def due_slots(timing: Timing, first: datetime, now: datetime, missed: Missed, max_missed: int) -> DueSlots:
     """Apply the `missed` policy to the run times from `first` to `now`, both included."""
-    keep = max_missed if missed == "all" else 1
+    max_jobs = max_missed if missed == "all" else 1
     # Fetch one more run time than will be enqueued. The extra one is the last that is skipped.
-    recent, total = _most_recent(timing, first, now, keep + 1)
-    if missed == "skip" and now - recent[-1] > ON_TIME:
-        keep = 0
-    split = max(0, len(recent) - keep)
-    skipped, kept = recent[:split], recent[split:]
-    count = None if total is None else total - len(kept)
-    return DueSlots(
-        to_enqueue=tuple(kept),
-        missed=SlotRange(first=first, last=skipped[-1], count=count) if skipped else None,
-        next_slot=timing.next_slot(now),
-    )
+    recent_slots, total = _most_recent(timing, first, now, limit=max_jobs + 1)
+    if missed == "skip" and now - recent_slots[-1] > ON_TIME:
+        max_jobs = 0
+    split_index = max(0, len(recent_slots) - max_jobs)
+    skipped_slots = recent_slots[:split_index]
+    slots_to_enqueue = recent_slots[split_index:]
+    missed_range = None
+    if skipped_slots:
+        count = None if total is None else total - len(slots_to_enqueue)
+        missed_range = SlotRange(first=first, last=skipped_slots[-1], count=count)
+    return DueSlots(to_enqueue=tuple(slots_to_enqueue), missed=missed_range, next_slot=timing.next_slot(now))
 
 
 def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> tuple[list[datetime], int | None]:
@@ -61,21 +66,25 @@ def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> 
         total = (now - first) // timing.every + 1
         return [first + number * timing.every for number in range(max(0, total - limit), total)], total
 
-    def after(start: datetime) -> list[datetime]:
-        return list(islice(takewhile(lambda slot: slot <= now, timing.slots_after(start)), MAX_COUNTED_SLOTS + limit))
+    max_listed = MAX_COUNTED_SLOTS + limit
 
-    slots = [first, *after(first)]
+    def due_slots_after(start: datetime) -> list[datetime]:
+        return list(islice(takewhile(lambda slot: slot <= now, timing.slots_after(start)), max_listed))
+
+    slots = [first, *due_slots_after(first)]
     if len(slots) <= MAX_COUNTED_SLOTS:
         return slots[-limit:], len(slots)
-    # There are too many run times to list, as after a long outage. Bisect for a start from which there are enough of
-    # them, but not too many.
-    early, late = first, now
-    while len(slots) >= MAX_COUNTED_SLOTS + limit:
-        middle = early + (late - early) / 2
-        if len(found := after(middle)) < limit:
-            late = middle
+    # There are too many run times to list, as after a long outage. Bisect for a start from which there are at least
+    # `limit`, but so few that the list is not cut off before `now`.
+    too_early, too_late = first, now
+    while len(slots) >= max_listed:
+        middle = too_early + (too_late - too_early) / 2
+        later_slots = due_slots_after(middle)
+        if len(later_slots) < limit:
+            too_late = middle
         else:
-            early, slots = middle, found
+            too_early = middle
+            slots = later_slots
     return slots[-limit:], None
 
 

@@ -97,18 +97,20 @@ def schedule(
         max_missed=max_missed,
         overlap=overlap,
     )
-    stored, created = store.find([name]).get(name), False
+    stored = store.find([name]).get(name)
+    created = False
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
     if stored is None or stored.definition != definition or stored.declared_by is not None:
         with transaction.atomic(using=database()), bounded():
-            if (stored := store.lock_or_insert(definition, None)) is None:
+            if (stored := store.lock_or_insert(definition, declared_by=None)) is None:
                 created = True
                 if tenant := current_tenant():
                     sql.SET_TENANT.count(name=name, tenant=tenant)
             else:
                 _refuse_if_in_code(stored)
-                _refuse_if_foreign(stored)
-                store.update(stored, definition, None, restart=stored.removed_at is not None)
+                _refuse_if_of_other_tenant(stored)
+                # A schedule that was removed from the code must not make up for the slots since then.
+                store.update(stored, definition, declared_by=None, restart=stored.removed_at is not None)
             stored = store.find([name])[name]
     return Scheduled(name=name, created=created, paused=stored.paused, next_slot=stored.next_slot)
 
@@ -124,7 +126,7 @@ def unschedule(name: str) -> bool:
         if (stored := store.lock(name)) is None:
             return False
         _refuse_if_in_code(stored)
-        _refuse_if_foreign(stored)
+        _refuse_if_of_other_tenant(stored)
         sql.DELETE.count(id=stored.id)
     return True
 
@@ -173,11 +175,11 @@ def run_schedule(name: str) -> AnyTaskResult:
     with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         now = store.database_now()
-        jobs.unfinished_jobs([stored])
+        jobs.unfinished_jobs([stored])  # This tracks the current last job for overlap="skip", before it is replaced.
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
-        if outcome is None:
+        if outcome is None:  # A feature, such as the support for Celery, sends the jobs of this schedule.
             raise InvalidSchedule(
                 f"Expected the task of {name!r} to store a job at once, but it stored none. Send the task yourself.",
                 field="task",
@@ -215,20 +217,21 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 
 
 def _lock_existing(name: str) -> StoredSchedule:
-    """Lock a schedule. That of a renamed task is also found by the task's new path, even if that is not imported."""
-    stored = store.lock(stored_name(name)) or store.lock(
-        first_names.view().identity(SCHEDULES.name, name).first_name or name
-    )
+    stored = store.lock(stored_name(name))
+    if stored is None:
+        # The schedule of a renamed task keeps its first name. The releases know it even if the task is not imported.
+        first_name = first_names.view().identity(SCHEDULES.name, name).first_name
+        stored = store.lock(first_name or name)
     if stored is None:
         raise ScheduleDoesNotExist(
             f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."
         )
-    _refuse_if_foreign(stored)
+    _refuse_if_of_other_tenant(stored)
     return stored
 
 
-def _refuse_if_foreign(stored: StoredSchedule) -> None:
-    """Keep a tenant from changing another's schedule. Names have no prefix, because their jobs run in the public schema."""
+def _refuse_if_of_other_tenant(stored: StoredSchedule) -> None:
+    """All tenants share one set of names. Those have no tenant's prefix, because their jobs run in the public schema."""
     if stored.tenant and current_tenant() not in {None, stored.tenant}:
         raise InvalidSchedule(
             f"The schedule {stored.name!r} belongs to another tenant. Put connection.schema_name in the name.",

@@ -1,4 +1,8 @@
-"""The @recurring decorator, and the schedules that it has declared in this process."""
+"""
+The @recurring decorator, and the schedules that it has declared in this process.
+
+A feature can declare schedules too, as the support for Celery does for the entries of `beat_schedule`.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ from django_pgbus.tasks import lookup
 T = TypeVar("T", bound=AnyTask)
 
 MODULES: Final = ("tasks", "schedules")  # Workers import these from each installed app.
-UNNAMED: Final = (
+SEVERAL_UNNAMED: Final = (
     "{task} has several schedules without a name. Their default names depend on the order of the decorators, so a pause "
     "could pass from one to another when you edit them. Give each @recurring a name=."
 )
@@ -54,12 +58,13 @@ class Registry:
         """Add a schedule. Return False if a different one already has its name."""
         name = declaration.definition.name
         if name not in self.declarations and self.in_use_by_worker:
+            # A worker reads its schedules once, at its start, so this one will not fire.
             signals.schedule_not_discovered.send_robust(sender=None, name=name)
         return self.declarations.setdefault(name, declaration) == declaration
 
     def definitions(self) -> list[Definition]:
-        """Return the schedules sorted by name. A task that cannot be imported fails only when its schedule is due."""
-        return [_resolved(self.declarations[name]) for name in sorted(self.declarations)]
+        """Return the schedules sorted by name. This imports their tasks, so call it after `autodiscover()`."""
+        return [_with_task_options(self.declarations[name]) for name in sorted(self.declarations)]
 
 
 registry: Final = Registry()
@@ -93,9 +98,8 @@ def recurring(
         definition.check_name(name)
 
     def declare(task: T) -> T:
-        """Register the schedule under the first candidate name that no different schedule has, and return the task."""
         definition.check_task(task)
-        unnamed = Definition(
+        unnamed_definition = Definition(
             name="",
             target=Target(path=task.module_path),
             payload=definition.encode_arguments(task, args, kwargs),
@@ -105,11 +109,11 @@ def recurring(
             overlap=overlap,
         )
         options = (task.backend, task.queue_name, task.priority)
-        candidates = default_names(unnamed) if name is None else [name]
+        candidates = default_names(unnamed_definition) if name is None else [name]
         for candidate in candidates:
-            if registry.add(Declaration(replace(unnamed, name=candidate), task, options)):
+            if registry.add(Declaration(replace(unnamed_definition, name=candidate), task, options)):
                 if candidate != candidates[0]:
-                    warnings.warn(UNNAMED.format(task=task.module_path), stacklevel=2)
+                    warnings.warn(SEVERAL_UNNAMED.format(task=task.module_path), stacklevel=2)
                 return task
         raise InvalidSchedule(
             f"Two different schedules are named {candidate!r}. Give each its own name=.", field="name"
@@ -119,26 +123,34 @@ def recurring(
 
 
 def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
-    """Import the modules that may declare schedules, and let features declare theirs. Return each module's error."""
-    failed = lookup.autodiscover(MODULES, send_signal=send_signal)
+    """
+    Import the modules that may declare schedules, and let features declare theirs. Return the import errors by module.
+
+    Each problem is logged through a signal. Callers such as the doctor and the admin turn that off with `send_signal`.
+    """
+    import_errors = lookup.autodiscover(MODULES, send_signal=send_signal)
     for declare in features.attributes("schedules", "declare"):
-        for name, reason in declare().items():
-            if send_signal:
+        problems_by_schedule = declare()
+        if send_signal:
+            for name, reason in problems_by_schedule.items():
                 signals.schedule_not_declared.send_robust(sender=None, name=name, reason=reason)
-    return failed
+    return import_errors
 
 
-def default_names(unnamed: Definition) -> list[str]:
+def default_names(schedule: Definition) -> list[str]:
     """Return the task's path, and the name to use if another schedule of the task already has that name."""
-    path, timing = unnamed.target.path, unnamed.timing
-    digest = hashlib.sha256(f"{path} {timing} {timing.timezone} {unnamed.payload}".encode()).hexdigest()[:8]
+    path = schedule.target.path
+    timing = schedule.timing
+    digest = hashlib.sha256(f"{path} {timing} {timing.timezone} {schedule.payload}".encode()).hexdigest()[:8]
+    # A long name keeps its end, which has the function's name and the digest.
     return [path[-MAX_NAME_CHARS:], f"{path}:{digest}"[-MAX_NAME_CHARS:]]
 
 
-def _resolved(declaration: Declaration) -> Definition:
-    if declaration.task is None:
+def _with_task_options(declaration: Declaration) -> Definition:
+    if declaration.task is None:  # A feature has declared the schedule, with a complete target.
         return declaration.definition
     try:
         return replace(declaration.definition, target=Target.of(declaration.task))
     except Exception:
+        # The task cannot be imported from its path. The worker starts anyway, and stores the error when the schedule is due.
         return declaration.definition

@@ -3,6 +3,11 @@ The SQL statements that read and write schedules.
 
 Workers skip locked rows when they fire, so a caller's open transaction delays only the schedules that it changed. Times are
 returned as microseconds since 1970, which does not depend on USE_TZ or on the session's time zone.
+
+`next_slot` is a schedule's first slot that was neither enqueued nor skipped. `due_at` is the same, or the time of the next
+try after an error. A *version* is the hash (`fingerprint`) of the @recurring schedules in one worker's code. `declared_by`
+is a JSON array of the versions that declare the row, or NULL for a schedule that was created at run time. The jobs of a
+schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`.
 """
 
 from django_pgbus.postgres import Statement
@@ -25,6 +30,7 @@ NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000
 
 # Find when the next schedule is due, with one index lookup. An idle scheduler polls with only this statement. A @recurring
 # schedule counts only if this worker's code declares it. `after` passes over due rows that another transaction has locked.
+# `excluded_tasks` are those that this worker has failed to import.
 NEXT_DUE = Statement(
     sql="""
     SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now,
@@ -108,6 +114,7 @@ _EARLIER_JOBS = " UNION ALL".join(
 ADOPT_JOBS = Statement(
     sql=f"""
     WITH untracked AS MATERIALIZED (
+        -- `arguments` is the payload without its outer braces, because a job's payload has further keys.
         SELECT schedule.id, schedule.task, schedule.last_job_id, left(substr(ltrim(schedule.payload), 2), -1) AS arguments
         FROM pgbus_schedules AS schedule
         WHERE schedule.id = ANY (%(ids)s::bigint[])
@@ -139,15 +146,18 @@ UNFINISHED_JOBS = Statement(
     WITH checked AS MATERIALIZED (
         SELECT schedule.id AS schedule_id, tracked.job_id, tracked.job_id = schedule.last_job_id AS is_last,
                job.id, job.is_dead,
+               -- Number each schedule's dead letters, newest first.
                count(*) FILTER (WHERE job.is_dead) OVER (PARTITION BY schedule.id ORDER BY tracked.job_id DESC) AS failed
         FROM pgbus_schedules AS schedule
         CROSS JOIN LATERAL (
+            -- The row of a chain or gather lists all its jobs.
             SELECT job_id, coalesce(started_ids::bigint[], ARRAY[job_id]) AS ids
             FROM pgbus_schedule_jobs
             WHERE schedule_id = schedule.id
             ORDER BY job_id DESC
             LIMIT %(limit)s::int
         ) AS tracked
+        -- Find one of these jobs, preferring an unfinished one to a dead letter. Its id is NULL if all are archived.
         LEFT JOIN LATERAL (
             SELECT id, false FROM pgbus_messages WHERE id = ANY (tracked.ids)
             UNION ALL
@@ -161,6 +171,7 @@ UNFINISHED_JOBS = Statement(
         ) AS job (id, is_dead) ON true
         WHERE schedule.id = ANY (%(ids)s::bigint[])
     ), forgotten AS (
+        -- The newest dead letters stay tracked, because a redrive makes them unfinished again.
         DELETE FROM pgbus_schedule_jobs
         WHERE ctid = ANY (ARRAY(
             SELECT (SELECT ctid FROM pgbus_schedule_jobs WHERE schedule_id = checked.schedule_id AND job_id = checked.job_id)
@@ -182,6 +193,7 @@ TRACK_JOBS = Statement(
 )
 
 # --- wrong clocks ---------------------------------------------------------------------------------------
+# A database clock that was ahead leaves schedules due, and versions alive, far in the future. clock.py moves them back.
 
 # List the schedules that are not due yet, one row for all that have the same timing and due time.
 WAITING = Statement(
@@ -278,7 +290,7 @@ INSERT = Statement(
     """
 )
 
-# Record the tenant of a schedule that this transaction has inserted.
+# This transaction has inserted the row, so the statement never waits.
 SET_TENANT = Statement(
     sql="UPDATE pgbus_schedules SET tenant = %(tenant)s::text WHERE name = %(name)s::text",
     locks=("schedules",),
@@ -360,8 +372,8 @@ RECORD_MANUAL_RUN = Statement(
 
 # --- schedules in code ----------------------------------------------------------------------------------
 
-# Record that a worker still runs this code version (its set of @recurring schedules). `declared` is the number of rows that
-# list the version. If that equals the number of schedules in the code, the table is up to date.
+# Record that a worker still runs this version. `declared` is the number of rows that list the version. If that equals the
+# number of schedules in the code, the table is up to date.
 RENEW_VERSION = Statement(
     sql="""
     INSERT INTO pgbus_schedule_versions AS version (fingerprint, expires_at)
@@ -377,9 +389,8 @@ RENEW_VERSION = Statement(
     locks=("schedule_versions",),
 )
 
-# For each given code version (a release's set of @recurring schedules), return whether it is newer than this worker's
-# and whether a worker still runs it. Workers cannot confirm that they run a version while PostgreSQL is down, so every
-# version from before a restart counts as running for one lease period after it.
+# Compare versions with this worker's. Workers cannot renew a version while PostgreSQL is down, so every version from before
+# a restart counts as alive for one lease period after it.
 VERSIONS = Statement(
     sql="""
     SELECT version.fingerprint,
@@ -427,7 +438,8 @@ ADD_VERSION = Statement(
 # --- sweeps ---------------------------------------------------------------------------------------------
 
 # Mark as removed the @recurring schedules that no running worker's code declares. If a worker that declares one starts
-# while this runs, it notices the mark at its next RENEW_VERSION and clears it.
+# while this runs, it notices the mark at its next RENEW_VERSION and clears it. `broken_prefixes` are the apps with a module
+# that failed to import and may still declare schedules. Those are spared until they are `max_wait` overdue.
 MARK_REMOVED = Statement(
     sql="""
     WITH live AS (
@@ -507,6 +519,9 @@ PURGE_VERSIONS = Statement(
 # Whether the newest of a schedule's recent jobs that has ended is a dead letter. A frequent schedule may enqueue ten jobs
 # before one runs out of attempts, so the oldest counts as dead while it waits for a retry. `IS NULL` on a scalar subquery
 # keeps each test one lookup by primary key, where EXISTS could hash a whole table.
+#
+# `history -> 'runs'` lists the recent jobs as [id, slot, is manual], newest first. The subquery `run` yields `last_job_id`
+# and then their ids, and the WHERE clause passes over the jobs that have not ended.
 _LAST_JOB_DIED = f"""
     (SELECT true FROM pgbus_archive WHERE id = last_job_id) IS NULL AND (
         SELECT (SELECT true FROM pgbus_dead_letters WHERE id = run.job)
@@ -524,6 +539,7 @@ _LAST_JOB_DIED = f"""
     )"""
 
 # The state of a row of pgbus_schedules. The columns are not qualified, because the admin also uses this in a queryset.
+# The test for any dead letter at all spares the lookups of _LAST_JOB_DIED while there is none.
 STATE = f"""
     CASE WHEN removed_at IS NOT NULL THEN 'removed'
          WHEN paused_at IS NOT NULL THEN 'paused'
@@ -570,7 +586,7 @@ COUNTS = Statement(
     """
 )
 
-# Find the most overdue schedule.
+# Return the most overdue schedule. `number` counts all that are overdue by `more_than`.
 LATE = Statement(
     sql=f"""
     SELECT soonest.name,

@@ -60,7 +60,7 @@ class ScheduleStats:
 
 
 def any_exists() -> bool:
-    """Return whether there is a schedule in any state."""
+    """Return True even if all schedules are paused or removed."""
     return bool(sql.ANY_EXISTS.row().found)
 
 
@@ -72,9 +72,11 @@ def counts() -> dict[State, Count]:
 def counts_and_lateness() -> tuple[dict[State, Count], float]:
     """Return `counts()` and the seconds that the most overdue schedule has waited, in one query."""
     rows = sql.COUNTS.rows(limit=MAX_ROWS + 1)
-    found = {row.state: row.number for row in rows}
-    more = sum(found.values()) > MAX_ROWS
-    return {state: Count(found.get(state, 0), more) for state in get_args(State)}, rows[0].lateness if rows else 0.0
+    numbers = {row.state: row.number for row in rows}
+    is_lower_bound = sum(numbers.values()) > MAX_ROWS
+    counts_by_state = {state: Count(numbers.get(state, 0), more=is_lower_bound) for state in get_args(State)}
+    lateness = rows[0].lateness if rows else 0.0
+    return counts_by_state, lateness
 
 
 def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -> Late | None:
@@ -84,7 +86,7 @@ def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -
 
 
 def troubled(names: int) -> dict[str, tuple[int, list[str]]]:
-    """Return the number and the first names of the "failing" and of the "late" schedules, if there are any."""
+    """Return (number, first `names` names) under the keys "failing" and "late". A key without schedules is left out."""
     rows = sql.TROUBLED.rows(late=LATE_AFTER, names=names, limit=MAX_ROWS)
     return {"failing" if row.state == "failing" else "late": (row.number, row.names) for row in rows}
 
@@ -101,13 +103,15 @@ def newest(*, limit: int, name: str = "", state: State | None = None, before: in
 
 def named(name: str) -> list[ScheduleStats]:
     """Return the schedule with exactly this name, or an empty list."""
-    return [
-        schedule for row in sql.FIND.rows(names=[name]) for schedule in newest(name=name, before=row.id + 1, limit=1)
-    ]
+    row = sql.FIND.row(names=[name])
+    if row is None:
+        return []
+    # newest() also matches longer names, but this row has the highest id below `before`.
+    return newest(name=name, before=row.id + 1, limit=1)
 
 
 def _read(row: Any) -> ScheduleStats:
-    fires = row.state in {"active", "failing"}
+    is_enabled = row.state in {"active", "failing"}
     last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
     return ScheduleStats(
         id=row.id,
@@ -115,8 +119,8 @@ def _read(row: Any) -> ScheduleStats:
         state=row.state,
         in_code=row.in_code,
         paused_by=row.paused_by,
-        next_slot=from_microseconds(row.next_slot) if fires else None,
-        late_seconds=row.late_seconds if fires else 0.0,
+        next_slot=from_microseconds(row.next_slot) if is_enabled else None,
+        late_seconds=row.late_seconds if is_enabled else 0.0,
         last_slot=last_slot,
         last_job_id=row.last_job_id,
         runs=read_runs(json.loads(row.history or "{}"), row.last_job_id, last_slot),

@@ -1,4 +1,9 @@
-"""Read and write rows of pgbus_schedules."""
+"""
+Read and write rows of pgbus_schedules.
+
+A *code version* is a hash of the @recurring schedules in one worker's code. A row's `declared_by` lists the versions that
+declare it as it is stored, and is None for a schedule that was created at run time.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +47,7 @@ class StoredSchedule:
 
     @property
     def name(self) -> str:
-        """The schedule's name."""
+        """The row's unique name, which for a renamed task can differ from the name in the code."""
         return self.definition.name
 
     @property
@@ -52,7 +57,7 @@ class StoredSchedule:
 
 
 def read_row(row: Any) -> StoredSchedule:
-    """Convert a row that the FIND, LOCK or LOCK_DUE statement returned to a `StoredSchedule`."""
+    """Convert a row with the columns of `sql._ROW`, in which times are microseconds since 1970 and JSON is text."""
     return StoredSchedule(
         id=row.id,
         definition=definition_of(row),
@@ -83,7 +88,7 @@ def definition_of(row: Any) -> Definition:
 
 
 def database_now() -> datetime:
-    """Return the time by the database's clock."""
+    """Return the time at which this statement began, so that it advances within a transaction too."""
     return from_microseconds(sql.NOW.row().now)
 
 
@@ -93,7 +98,7 @@ def find(names: Iterable[str]) -> dict[str, StoredSchedule]:
 
 
 def lock(name: str) -> StoredSchedule | None:
-    """Lock a schedule until the caller's transaction ends, and return it. Locks: schedules."""
+    """Wait for any other transaction that has the row. Return None if it does not exist. Locks: schedules."""
     row = sql.LOCK.row(name=name)
     return None if row is None else read_row(row)
 
@@ -107,8 +112,10 @@ def lock_or_insert(
     A new schedule counts from `since`, or else from now. Locks: schedules.
     """
     while (stored := lock(definition.name)) is None:
-        if _write(sql.INSERT.count, definition, declared_by, definition.timing.next_slot(since or database_now())):
+        first_slot = definition.timing.next_slot(since or database_now())
+        if _write_and_notify(sql.INSERT.count, definition, declared_by, first_slot):
             return None
+        # Another transaction has inserted this name meanwhile, so lock its row.
     return stored
 
 
@@ -126,7 +133,7 @@ def update(
         # Read the clock only now, with the row locked, so that the next run time is later than any that a worker has
         # already enqueued.
         next_slot = definition.timing.next_slot(database_now())
-    _write(sql.UPDATE.count, definition, declared_by, next_slot)
+    _write_and_notify(sql.UPDATE.count, definition, declared_by, next_slot)
 
 
 def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
@@ -137,12 +144,12 @@ def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
     """
     if not rows:
         return True
-    seen = [json.dumps(row.declared_by) for row in rows]
-    added = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=seen)
-    if added:
+    compared_versions = [json.dumps(row.declared_by) for row in rows]
+    updated_count = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=compared_versions)
+    if updated_count:
         with transaction.atomic(using=database()), bounded():
             notify_workers()
-    return added == len(rows)
+    return updated_count == len(rows)
 
 
 def notify_workers() -> None:
@@ -150,10 +157,12 @@ def notify_workers() -> None:
     shared_hook(connections[database()], _Notification)
 
 
-def _write(run: Callable[..., int], definition: Definition, declared_by: list[str] | None, next_slot: datetime) -> bool:
-    """Run INSERT or UPDATE (`run`) for this definition and notify the workers. Return whether a row was written."""
-    target, timing = definition.target, definition.timing
-    written = run(
+def _write_and_notify(
+    run_statement: Callable[..., int], definition: Definition, declared_by: list[str] | None, next_slot: datetime
+) -> bool:
+    target = definition.target
+    timing = definition.timing
+    row_count = run_statement(
         name=definition.name,
         task=target.path,
         payload=definition.payload,
@@ -170,7 +179,7 @@ def _write(run: Callable[..., int], definition: Definition, declared_by: list[st
         next_slot=next_slot,
     )
     notify_workers()
-    return bool(written)
+    return bool(row_count)
 
 
 class _Notification(CommitHook):

@@ -26,26 +26,22 @@ def mark_removed() -> int:
 
     Locks: schedules (skipping).
     """
-    prefixes = [module.rpartition(".")[0] + "." for module in registry.failed_modules]
-    return sql.MARK_REMOVED.count(broken_prefixes=prefixes, max_wait=MAX_WAIT, limit=MAX_ROWS)
+    broken_app_prefixes = [module.rpartition(".")[0] + "." for module in registry.failed_modules]
+    return sql.MARK_REMOVED.count(broken_prefixes=broken_app_prefixes, max_wait=MAX_WAIT, limit=MAX_ROWS)
 
 
 def purge_removed() -> int:
-    """Delete schedules that were marked as removed long ago, and return how many. Locks: schedules (skipping)."""
+    """Return how many were deleted. Paused schedules stay, in case their code comes back. Locks: schedules (skipping)."""
     return sql.PURGE_REMOVED.count(retention=REMOVED_RETENTION, limit=MAX_ROWS)
 
 
 def purge_jobs() -> int:
-    """Stop tracking the jobs of deleted schedules, and return how many. Locks: schedule_jobs (skipping)."""
+    """Stop tracking the jobs of schedules that were deleted or allow overlaps. Locks: schedule_jobs (skipping)."""
     return sql.PURGE_JOBS.count(limit=MAX_ROWS)
 
 
 def purge_versions() -> int:
-    """
-    Delete the records of code versions that no worker has run for a long time, and return how many.
-
-    Locks: schedule_versions (skipping).
-    """
+    """Return how many were deleted. A version that returns later counts as new. Locks: schedule_versions (skipping)."""
     return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=MAX_ROWS)
 
 

@@ -1,4 +1,10 @@
-"""Compute the slots (run times) of a cron expression or an interval. All times are aware, and results are in UTC."""
+"""
+Compute the slots (run times) of a cron expression or an interval. All times are aware, and results are in UTC.
+
+A cron expression has a *fixed time* if neither its minute nor its hour starts with "*". When daylight saving time skips a
+fixed time, its slot is the first minute after the gap, and when it repeats one, only the first counts. Other expressions
+follow the clock: they have no slots in a skipped hour, and run in both passes through a repeated one.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +55,7 @@ SPLIT_RANGES: Final = {
     "month": "NOV-DEC,JAN-FEB instead of NOV-FEB",
     "day-of-week": "FRI-SUN,MON instead of FRI-MON",
 }
+# Matches a range such as SAT-SUN or 5-0 in the last field.
 RANGE_TO_SUNDAY: Final = re.compile(r"\b([1-7]|MON|TUE|WED|THU|FRI|SAT)-(?:SUN|0)\b(?=\S*$)", re.IGNORECASE)
 # Precedes the weekday if both it and the day of the month must match, as in "0 0 13 * +5". Workers of 0.2.0 cannot read
 # it, so only `with_both_days()` writes it, for schedules in code, which those workers do not fire.
@@ -73,15 +80,16 @@ class Timing:
         return ZoneInfo(self.timezone)
 
     def slots_after(self, start: datetime) -> Iterator[datetime]:
-        """Yield the run times that are later than `start`, in order."""
+        """Yield the run times in ascending order, each once. `start` itself is never one of them."""
         start = start.astimezone(UTC)
         if self.every is not None:
             # Intervals count from the Unix epoch, so the run times stay the same after an edit, a pause or a deploy.
-            yield from (EPOCH + number * self.every for number in count((start - EPOCH) // self.every + 1))
+            elapsed_intervals = (start - EPOCH) // self.every
+            yield from (EPOCH + number * self.every for number in count(elapsed_intervals + 1))
             return
         assert self.cron is not None
         for slot in _cron_slots(self.cron, start.astimezone(self.zone)):
-            if slot > start:
+            if slot > start:  # This also drops a time that is yielded twice.
                 start = slot
                 yield slot
 
@@ -96,26 +104,31 @@ class Timing:
         return slot
 
     def upcoming(self, after: datetime, limit: int) -> list[datetime]:
-        """Return the first `limit` run times that are later than `after`."""
+        """Return fewer than `limit` run times only if the cron expression matches no further time."""
         return list(islice(self.slots_after(after), limit))
 
     def with_both_days(self) -> Timing:
         """Return this timing, limited to the dates that match both the day of the month and the weekday."""
         assert self.cron is not None
-        *fields, weekday = self.cron.split()
-        if fields[2].startswith("*") or weekday.startswith("*"):
+        minute, hour, day, month, weekday = self.cron.split()
+        if day.startswith("*") or weekday.startswith("*"):  # Cron then requires both to match anyway.
             return self
-        timing = replace(self, cron=f"{' '.join(fields)}{AND_WEEKDAY}{weekday}")
-        timing.next_slot(datetime.now(UTC))
+        timing = replace(self, cron=f"{minute} {hour} {day} {month}{AND_WEEKDAY}{weekday}")
+        timing.next_slot(datetime.now(UTC))  # Raises InvalidSchedule if no time matches.
         return timing
 
     def means_the_same(self, other: Timing) -> bool:
         """Return whether both timings have the same run times, apart from those in an hour that is skipped or repeated."""
         if self == other or _same_slots(self, other):
             return True
-        noons = (Timing(cron="0 12 * * *", every=None, timezone=timing.timezone) for timing in (self, other))
-        in_utc = (replace(timing, timezone="UTC") for timing in (self, other))
-        return bool(self.cron and other.cron) and _same_slots(*in_utc) and _same_slots(*noons)
+        if not (self.cron and other.cron):
+            return False
+        # "0 * * * *" and "0 0-23 * * *" differ only when the clock changes. So compare the expressions in UTC, which has no
+        # such change, and the time zones by when they have noon.
+        if not _same_slots(replace(self, timezone="UTC"), replace(other, timezone="UTC")):
+            return False
+        own_noon = Timing(cron="0 12 * * *", every=None, timezone=self.timezone)
+        return _same_slots(own_noon, replace(own_noon, timezone=other.timezone))
 
 
 def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
@@ -132,49 +145,55 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
         return local.replace(tzinfo=zone, fold=0).astimezone(UTC), local.replace(tzinfo=zone, fold=1).astimezone(UTC)
 
     # In the first pass through a repeated hour, local times before `start` are still to come.
-    found = start.replace(tzinfo=None) - (in_utc(start)[1] - start.astimezone(UTC))
-    repeats: deque[datetime] = deque()
-    for match in _matches(cron, found):
+    _, start_in_second_pass = in_utc(start)
+    search_start = start.replace(tzinfo=None) - (start_in_second_pass - start.astimezone(UTC))
+    last_local_slot = search_start
+    second_pass_slots: deque[datetime] = deque()  # They are held back until the first pass is over.
+    for match in _naive_matches_after(cron, search_start):
         local = match
         first, second = in_utc(local)
         while is_fixed_time and first > second:
             local += timedelta(minutes=1)
             first, second = in_utc(local)
         if first > second:
-            if local - found > MAX_SEARCH:
+            if local - last_local_slot > MAX_SEARCH:  # The expression matches only times that the clock skips.
                 break
             continue
-        while repeats and repeats[0] < first:
-            yield repeats.popleft()
+        while second_pass_slots and second_pass_slots[0] < first:
+            yield second_pass_slots.popleft()
         yield first
-        found = local
+        last_local_slot = local
         if second > first and not is_fixed_time:
-            repeats.append(second)
-    yield from repeats
+            second_pass_slots.append(second)
+    yield from second_pass_slots
 
 
-def _matches(cron: str, start: datetime) -> Iterator[datetime]:
-    """Return the naive times after `start` that match a cron expression."""
+def _naive_matches_after(cron: str, start: datetime) -> Iterator[datetime]:
     matches = CronSim(cron.replace(AND_WEEKDAY, " "), start)
-    matches.day_and |= AND_WEEKDAY in cron
+    if AND_WEEKDAY in cron:
+        matches.day_and = True  # cronsim then requires both the day of the month and the weekday to match.
     return matches
 
 
 def _same_slots(first: Timing, other: Timing) -> bool:
     """Compare enough consecutive run times to cover a day, and then the first run time of each day for four years."""
     now = datetime.now(UTC)
-    ones, others = (
-        list(takewhile(lambda slot: slot < now + MAX_SEARCH, islice(timing.slots_after(now), 2 * 24 * 60)))
-        for timing in (first, other)
-    )
-    if ones != others:
+
+    def upcoming_slots(timing: Timing) -> list[datetime]:
+        slots = islice(timing.slots_after(now), 2 * 24 * 60)
+        return list(takewhile(lambda slot: slot < now + MAX_SEARCH, slots))
+
+    compared_slots = upcoming_slots(first)
+    if compared_slots != upcoming_slots(other):
         return False
+    if not compared_slots:
+        return True
     days = (now + timedelta(days=number) for number in range(4 * 366))
-    return all(first.next_slot(day) == other.next_slot(day) for day in days if ones and day > ones[-1])
+    return all(first.next_slot(day) == other.next_slot(day) for day in days if day > compared_slots[-1])
 
 
 def parse_timing(cron: object = None, every: object = None, timezone: object = None) -> Timing:
-    """Return the timing that these arguments describe, or raise InvalidSchedule."""
+    """Validate a user's arguments, or raise InvalidSchedule. `timezone` defaults to the setting TIME_ZONE."""
     if (cron is None) == (every is None):
         got = "neither" if cron is None else "both"
         raise InvalidSchedule(f"Expected either a cron expression or every=, got {got}.", field="cron")
@@ -192,7 +211,11 @@ def parse_timing(cron: object = None, every: object = None, timezone: object = N
 def _zone_name(timezone: object) -> str:
     if timezone is None:
         timezone = settings.TIME_ZONE or "UTC"
-    name = "UTC" if timezone is UTC else getattr(timezone, "key", None) if isinstance(timezone, tzinfo) else timezone
+    name: object = timezone
+    if timezone is UTC:
+        name = "UTC"
+    elif isinstance(timezone, tzinfo):
+        name = getattr(timezone, "key", None)  # A ZoneInfo has a name that can be stored, but a fixed offset has none.
     if isinstance(name, str):
         try:
             return ZoneInfo(name).key
@@ -229,7 +252,7 @@ def _cron_timing(text: str, zone: str) -> Timing:
     if problem := _cron_problem(expression):
         raise InvalidSchedule(f"Invalid cron expression {short_repr(text)}: {problem}", field="cron")
     timing = Timing(cron=expression, every=None, timezone=zone)
-    timing.next_slot(datetime.now(UTC))
+    timing.next_slot(datetime.now(UTC))  # Raises InvalidSchedule if no time matches.
     return timing
 
 
@@ -252,9 +275,10 @@ def _cron_problem(expression: str) -> str | None:
     try:
         next(CronSim(expression, datetime.now(UTC)))
     except CronSimError as error:
-        name = str(error).removeprefix("Bad ")
-        expected, split = FIELD_VALUES.get(name, "valid values"), SPLIT_RANGES.get(name, SPLIT_RANGES["hour"])
-        return f"{str(error).lower()}. Expected {expected}. A range must ascend: write {split}."
+        name = str(error).removeprefix("Bad ")  # The message is "Bad minute", for example.
+        expected = FIELD_VALUES.get(name, "valid values")
+        example = SPLIT_RANGES.get(name, SPLIT_RANGES["hour"])
+        return f"{str(error).lower()}. Expected {expected}. A range must ascend: write {example}."
     except StopIteration:
         return "no date matches it."
     return None

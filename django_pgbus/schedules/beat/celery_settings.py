@@ -30,22 +30,29 @@ class CelerySettings:
 
     holders: tuple[Any, ...] = (settings,)
     namespace: str | None = "CELERY_"  # None for settings in lower case
-    given_timezone: str | None = None
+    given_timezone: str | None = None  # the command's --timezone
 
     def get(self, name: str, default: Any = None) -> Any:
         """Return a setting by its current name, which may be written with a namespace or as before Celery 4."""
-        upper = name.upper()
-        old = f"CELERY{upper}" if name.startswith("beat_") else f"CELERY_{upper.removeprefix('TASK_')}"
-        spellings = (name,) if self.namespace is None else (f"{self.namespace}{upper}", old, f"CELERYD_{upper}")
+        spellings = self._spellings(name)
         values = (getattr(holder, spelling, None) for holder in self.holders for spelling in spellings)
         return next((value for value in values if value is not None), default)
 
+    def _spellings(self, name: str) -> tuple[str, ...]:
+        if self.namespace is None:
+            return (name,)
+        upper_name = name.upper()
+        old_name = f"CELERY{upper_name}" if name.startswith("beat_") else f"CELERY_{upper_name.removeprefix('TASK_')}"
+        return f"{self.namespace}{upper_name}", old_name, f"CELERYD_{upper_name}"
+
     def timezone(self) -> Any:
         """Return Celery's time zone. An app that reads Django's settings falls back to TIME_ZONE. Raises SourceError."""
-        names = (f"{self.namespace or ''}TIME_ZONE", "TIME_ZONE")  # Celery tries its namespace on this name too.
-        fallbacks = (getattr(holder, name, None) for name in names for holder in self.holders)
-        if zone := self.given_timezone or self.get("timezone") or next(filter(None, fallbacks), None):
+        if zone := self.given_timezone or self.get("timezone"):
             return zone
+        for name in (f"{self.namespace or ''}TIME_ZONE", "TIME_ZONE"):  # Celery tries its namespace on this name too.
+            for holder in self.holders:
+                if zone := getattr(holder, name, None):
+                    return zone
         if not self.get("enable_utc", default=True):
             raise SourceError(
                 "Celery uses the local time of its host, because enable_utc is off. Name it with --timezone."
@@ -53,7 +60,7 @@ class CelerySettings:
         return "UTC"
 
     def apply(self, entry: BeatEntry) -> None:
-        """Apply the settings that affect this entry, or add a note about them."""
+        """Translate the starting deadline into the entry's `missed`, and note a deadline or route that is not imported."""
         deadline = self.get("beat_cron_starting_deadline")
         if deadline is not None and entry.timing and entry.timing.cron:
             if isinstance(deadline, (int, float)) and deadline <= ON_TIME.total_seconds():
@@ -66,15 +73,20 @@ class CelerySettings:
                     f"beat_cron_starting_deadline ({deadline!r}) is not imported: the latest missed slot runs however late "
                     'it is. Use missed="skip" to allow a minute, or let the task check current_slot().'
                 )
-        if not entry.names_queue and (route := self._route(entry.task)):
+        if not entry.names_queue and (route := self._describe_route(entry.task)):
             entry.notes.append(
                 f"{route}. The schedule uses the task's own queue; set @task(queue_name=...) to change it."
             )
 
     def notes(self, *, from_tables: bool) -> Iterator[str]:
-        """Yield a note about each setting that affects all entries and is not imported."""
+        """
+        Yield a note about each setting that affects all entries and is not imported.
+
+        `from_tables` means that the entries come from django-celery-beat's tables, and not from a `beat_schedule` dict.
+        """
         for name, advice in NOT_IMPORTED.items():
-            if self.get(name) not in (None, {}, [], ()) and self.get(name) is not False:
+            value = self.get(name)
+            if value not in (None, {}, [], ()) and value is not False:  # 0 counts as set, as for a priority.
                 yield f"The setting {name} is not imported. {advice}"
         scheduler = str(self.get("beat_scheduler", ""))
         if "DatabaseScheduler" in scheduler:
@@ -90,15 +102,16 @@ class CelerySettings:
         if from_tables and self.get("beat_schedule"):
             yield "Beat also runs the entries of beat_schedule. To import those, run this command with --from settings."
 
-    def _route(self, task: str) -> str:
+    def _describe_route(self, task: str) -> str:
         """Describe where the settings send a task, or return an empty string for Celery's default queue."""
         routers = self.get("task_routes") or ()
         for router in routers if isinstance(routers, (list, tuple)) else [routers]:
             try:
                 routes = dict(router)
-            except (TypeError, ValueError):
+            except (TypeError, ValueError):  # The router is a function, a class or a dotted path.
                 return "A router in task_routes may choose its queue"
-            route = routes.get(task) or next((to for name, to in routes.items() if _matches(name, task)), None)
+            pattern_routes = (route for pattern, route in routes.items() if _matches(pattern, task))
+            route = routes.get(task) or next(pattern_routes, None)
             if route:
                 queue = route.get("queue") if isinstance(route, Mapping) else route
                 if queue is None:

@@ -16,17 +16,21 @@ from django_pgbus.schedules.registry import Declaration, registry
 
 
 def declare(entry: Any, timezone: Any, deadline: float | None, backend: str) -> Definition:
-    """Register the schedule of a `ScheduleEntry`, and return it. Raises UntranslatableError or InvalidSchedule."""
+    """
+    Register the schedule of a `ScheduleEntry`, and return it. Raises UntranslatableError or InvalidSchedule.
+
+    `deadline` is Celery's `beat_cron_starting_deadline`: the seconds by which a crontab may be late and still run.
+    """
     if not isinstance(entry.task, str) or not entry.task or entry.schedule is None:
         raise UntranslatableError("Expected a task name and a schedule. Correct the entry.")
     timing = timing_of(entry.schedule, timezone, in_code=True)
-    skips = timing.cron and deadline is not None and deadline <= ON_TIME.total_seconds()
+    skips_late_slots = timing.cron and deadline is not None and deadline <= ON_TIME.total_seconds()
     definition = Definition(
         name=check_name(schedule_name(entry.name)),
         target=Target(path=entry.task, backend=backend),
         payload=_shown_arguments(entry),
         timing=rounded(timing) if timing.every and entry.schedule.relative else timing,
-        missed="skip" if skips else "latest",
+        missed="skip" if skips_late_slots else "latest",
         max_missed=DEFAULT_MAX_MISSED,
         overlap="allow",
     )
@@ -43,10 +47,13 @@ def _shown_arguments(entry: Any) -> str:
     """
     options = entry.options
     call = json.dumps([entry.args, entry.kwargs, options], default=_placeholder, skipkeys=True)
+    # `argsrepr` and `kwargsrepr` are the texts that Celery shows in place of sensitive arguments.
     args = [options["argsrepr"]] if options.get("argsrepr") else map(_storable, entry.args or ())
     kwargs = {"kwargs": options["kwargsrepr"]} if options.get("kwargsrepr") else entry.kwargs
-    shown = payload.encode(list(args), {name: _storable(value) for name, value in kwargs.items()})
-    return f'{shown[:-1]},"digest":"{hashlib.sha256(call.encode()).hexdigest()[:8]}"}}'
+    json_object = payload.encode(list(args), {name: _storable(value) for name, value in kwargs.items()})
+    digest = hashlib.sha256(call.encode()).hexdigest()[:8]
+    without_closing_brace = json_object[:-1]
+    return f'{without_closing_brace},"digest":"{digest}"}}'
 
 
 def _storable(value: Any) -> Any:

@@ -85,7 +85,7 @@ class BeatEntry:
             raise UntranslatableError(ONCE)
         self.paused = not fields.get("enabled", True)
         now = datetime.now(UTC)
-        if expires := _time(fields, "expires"):
+        if expires := _aware_time(fields, "expires"):
             if expires <= now:
                 raise UntranslatableError(
                     f"It expired at {expires.isoformat()}. If you still need it, clear `expires`."
@@ -94,7 +94,7 @@ class BeatEntry:
                 f"It ends at {expires.isoformat()}, but a schedule has no end. Clear `expires`, import it, and call "
                 "unschedule() at that time."
             )
-        if (start := _time(fields, "start_time")) and start > now:
+        if (start := _aware_time(fields, "start_time")) and start > now:
             self.paused = True
             self.notes.append(f"It starts at {start.isoformat()}. It is imported paused; resume it at that time.")
 
@@ -104,10 +104,12 @@ def schedule_name(name: str) -> str:
     if len(name) <= MAX_NAME_CHARS and name.isprintable():
         return name
     digest = hashlib.sha256(ascii(name).encode()).hexdigest()[:8]
-    return f"{''.join(filter(str.isprintable, name))[: MAX_NAME_CHARS - 9]}:{digest}"
+    printable_name = "".join(filter(str.isprintable, name))
+    suffix = f":{digest}"
+    return printable_name[: MAX_NAME_CHARS - len(suffix)] + suffix
 
 
-def _time(fields: Mapping[str, Any], name: str) -> datetime | None:
+def _aware_time(fields: Mapping[str, Any], name: str) -> datetime | None:
     if (value := fields.get(name)) is None:
         return None
     if not isinstance(value, datetime):
@@ -127,43 +129,42 @@ FIELDS: Final = {
     "month_of_year": range(1, 13),
     "day_of_week": range(7),
 }
-NAMES: Final = {
-    **{name: number for number, name in enumerate(("sun", "mon", "tue", "wed", "thu", "fri", "sat"))},
-    **{
-        name: number
-        for number, name in enumerate(
-            ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"), start=1
-        )
-    },
+WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
+MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
+NUMBERS_BY_NAME: Final = {
+    **{name: number for number, name in enumerate(WEEKDAYS)},
+    **{name: number for number, name in enumerate(MONTHS, start=1)},
 }
+# One comma-separated part of a field: "*" or "first-last", either with an optional "/step", or a single value.
 PART: Final = re.compile(r"(?:\*|(?P<first>\w+)-(?P<last>\w+))(?:/(?P<step>[1-9]\d{0,5}))?|(?P<single>\w+)", re.ASCII)
 WEEKS_OF_MONTH: Final = [list(range(first, first + 7)) for first in (1, 8, 15, 22)]
 
 
 def expand(field: str, text: str) -> set[int]:
     """Return the values that Celery reads from the text of a field. Raises UntranslatableError."""
-    allowed = FIELDS[field]
+    valid_values = FIELDS[field]
     error = UntranslatableError(
-        f"Cannot read the {field} {short_repr(text)}: expected values from {allowed[0]} to {allowed[-1]}, ranges or "
-        "steps. Correct the crontab."
+        f"Cannot read the {field} {short_repr(text)}: expected values from {valid_values[0]} to {valid_values[-1]}, "
+        "ranges or steps. Correct the crontab."
     )
 
     def position(word: str) -> int:
-        number = int(word) if word.isdigit() else NAMES.get(word[:3].lower())
-        if number is None or number not in allowed:
+        number = int(word) if word.isdigit() else NUMBERS_BY_NAME.get(word[:3].lower())
+        if number is None or number not in valid_values:
             raise error
-        return allowed.index(number)
+        return valid_values.index(number)
 
     values: set[int] = set()
     for part in text.split(","):
         if (match := PART.fullmatch(part.strip())) is None:
             raise error
-        span = list(allowed)
+        span = list(valid_values)
         if match["single"]:
             span = [span[position(match["single"])]]
         elif match["first"]:
             first, last = position(match["first"]), position(match["last"])
-            span = span[first : last + 1] if first <= last else span[first:] + span[: last + 1]
+            wraps_around = first > last
+            span = span[first:] + span[: last + 1] if wraps_around else span[first : last + 1]
         values.update(span[:: int(match["step"] or 1)])
     return values
 
@@ -172,9 +173,12 @@ def to_cron(values: Mapping[str, Collection[int]], *, in_code: bool = False) -> 
     """
     Return the cron expression for the values of each field. Raises UntranslatableError.
 
-    With `in_code`, the caller must apply `Timing.with_both_days()`, which can express every combination of days.
+    Pass `in_code` for a schedule that workers declare, rather than one that is imported. The caller must then apply
+    `Timing.with_both_days()`, which can express every combination of days.
     """
-    minute, hour, day, month, weekday = (_write(sorted(values[name]), allowed) for name, allowed in FIELDS.items())
+    minute, hour, day, month, weekday = (
+        _field_text(sorted(values[name]), valid_values) for name, valid_values in FIELDS.items()
+    )
     # Celery requires both the day of the month and the weekday to match. Cron does so only if one of the two fields
     # starts with "*".
     if not (in_code or day.startswith("*") or weekday.startswith("*")):
@@ -185,19 +189,21 @@ def to_cron(values: Mapping[str, Collection[int]], *, in_code: bool = False) -> 
                 f'would run it when either does. Schedule it as "{minute} {hour} {day} {month} *" and let the task '
                 "check the weekday of current_slot()."
             )
+        # Cron can express a weekday in one whole week of the month: a Monday from the 8th to the 14th is "1#2".
         week = WEEKS_OF_MONTH.index(days) + 1
-        day, weekday = "*", ",".join(f"{number}#{week}" for number in sorted(values["day_of_week"]))
+        day = "*"
+        weekday = ",".join(f"{number}#{week}" for number in sorted(values["day_of_week"]))
     return f"{minute} {hour} {day} {month} {weekday}"
 
 
-def _write(values: list[int], allowed: range) -> str:
+def _field_text(values: list[int], valid_values: range) -> str:
     if not values:
         raise UntranslatableError("A field of the crontab is empty, so it never runs. Remove the entry.")
-    if values == list(allowed):
+    if values == list(valid_values):
         return "*"
     if len(values) > 2:
         step = values[1] - values[0]
-        if values == list(allowed[::step]):
+        if values == list(valid_values[::step]):
             return f"*/{step}"
         if values == list(range(values[0], values[-1] + 1, step)):
             return f"{values[0]}-{values[-1]}" + (f"/{step}" if step > 1 else "")

@@ -1,4 +1,10 @@
-"""Decide whether to create, update or skip a schedule for each periodic task of Celery beat, and apply those steps."""
+"""
+Decide what `pgbus_import_beat` does with each periodic task (*entry*) of Celery beat, apply those *steps*, and report them.
+
+A step creates or updates a schedule, leaves one unchanged, skips an entry that is not needed, or refuses one that cannot be
+imported. A schedule *in code* is one that @recurring declares, or that workers fire from `beat_schedule` under CELERY_BEAT.
+A row whose `declared_by` is None was created at run time, as by an earlier import.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +33,11 @@ from django_pgbus.tasks.masking import masked
 Action = Literal["create", "update", "leave", "skip", "refuse"]
 
 BACKEND_CLEANUP: Final = "celery.backend_cleanup"
-CLEANUP: Final = (
+CLEANUP_NOT_NEEDED: Final = (
     "It purges Celery's results, and workers purge their own archive. While Celery tasks still store results, keep beat "
     "running or set PGBUS['CELERY_BEAT']."
 )
-FIRED: Final = (
+ALREADY_FIRED: Final = (
     "Workers already fire the beat_schedule entry of this name, because PGBUS['CELERY_BEAT'] is set. To move it to "
     "@recurring, use --print-code."
 )
@@ -59,37 +65,41 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
     skipped, unless the steps are `for_code` that will replace it.
     """
     registry.autodiscover()
-    in_code = registry.registry.definitions()
-    fired = {definition.name: definition.target.path for definition in in_code if definition.target.sender()}
+    schedules_in_code = registry.registry.definitions()
+    # Only the schedules that workers fire from `beat_schedule` have a sender.
+    fired_tasks = {other.name: other.target.path for other in schedules_in_code if other.target.sender()}
     if for_code:
-        in_code = [definition for definition in in_code if definition.name not in fired]
+        schedules_in_code = [other for other in schedules_in_code if other.name not in fired_tasks]
     steps = []
     for entry in sorted(entries, key=lambda entry: entry.name):
-        is_fired = fired.get(schedule_name(entry.name)) == entry.task
-        if is_fired and not for_code:
-            steps.append(Step(entry=entry, action="skip", reason=FIRED))
-            continue
-        if is_fired:
+        if fired_tasks.get(schedule_name(entry.name)) == entry.task:
+            if not for_code:
+                steps.append(Step(entry=entry, action="skip", reason=ALREADY_FIRED))
+                continue
             entry.notes.append("Remove the entry from beat_schedule in the same deploy.")
-        steps.append(_step(entry, task_paths, in_code))
+        steps.append(_step(entry, task_paths, schedules_in_code))
     return steps
 
 
 def compare(steps: Sequence[Step]) -> list[Step]:
     """Return the import steps, adjusted to the schedules that are already stored. Locks: none."""
-    stored = store.find(step.entry.name for step in steps if step.definition)
-    # Beat runs two equal entries twice, so they are not duplicates of each other.
-    known = {step.entry.name for step in steps} | registry.registry.declarations.keys()
-    others = defaultdict(list)
-    for stored_schedule in stats.newest(limit=stats.MAX_ROWS):
-        if stored_schedule.state != "removed" and stored_schedule.definition.name not in known:
-            others[stored_schedule.definition.target.path].append(stored_schedule.definition)
-    return [
-        _compared(step, stored[step.entry.name])
-        if step.entry.name in stored
-        else _beside(step, others[step.definition.target.path] if step.definition else ())
-        for step in steps
-    ]
+    rows = store.find(step.entry.name for step in steps if step.definition)
+    # Beat runs two equal entries twice, so they are not duplicates of each other. translate() has checked those in code.
+    ignored_names = {step.entry.name for step in steps} | registry.registry.declarations.keys()
+    others_by_task = defaultdict(list)
+    for other in stats.newest(limit=stats.MAX_ROWS):
+        if other.state != "removed" and other.definition.name not in ignored_names:
+            others_by_task[other.definition.target.path].append(other.definition)
+
+    adjusted_steps = []
+    for step in steps:
+        if step.definition is None:
+            adjusted_steps.append(step)
+        elif step.entry.name in rows:
+            adjusted_steps.append(_adjust_to_row(step, step.definition, rows[step.entry.name]))
+        else:
+            adjusted_steps.append(_skip_if_duplicate(step, others_by_task[step.definition.target.path]))
+    return adjusted_steps
 
 
 def apply(steps: Sequence[Step]) -> None:
@@ -116,13 +126,13 @@ def apply(steps: Sequence[Step]) -> None:
                 pause_schedule(definition.name, by="pgbus_import_beat")
 
 
-def _step(entry: BeatEntry, task_paths: Mapping[str, str], in_code: Sequence[Definition]) -> Step:
+def _step(entry: BeatEntry, task_paths: Mapping[str, str], schedules_in_code: Sequence[Definition]) -> Step:
     if entry.task == BACKEND_CLEANUP:
-        return Step(entry=entry, action="skip", reason=CLEANUP)
+        return Step(entry=entry, action="skip", reason=CLEANUP_NOT_NEEDED)
     if entry.timing is None:
         return Step(entry=entry, action="refuse", reason=entry.problem)
     try:
-        task = _task(entry, task_paths.get(entry.task, entry.task))
+        task = _load_task(entry, task_paths.get(entry.task, entry.task))
         definition = Definition(
             name=check_name(entry.name),
             target=Target.of(task),
@@ -134,14 +144,13 @@ def _step(entry: BeatEntry, task_paths: Mapping[str, str], in_code: Sequence[Def
         )
     except (UntranslatableError, PgbusError, InvalidTask) as error:
         return Step(entry=entry, action="refuse", reason=str(error))
-    step = _beside(Step(entry=entry, action="create", definition=definition), in_code)
-    if step.definition and any(declared.name == definition.name for declared in in_code):
-        return _name_in_code(entry)
+    step = _skip_if_duplicate(Step(entry=entry, action="create", definition=definition), schedules_in_code)
+    if step.definition and any(other.name == definition.name for other in schedules_in_code):
+        return _refuse_name_in_code(entry)
     return step
 
 
-def _beside(step: Step, others: Iterable[Definition]) -> Step:
-    """Skip the step if another schedule makes the same call at the same times. Add a note if only the times differ."""
+def _skip_if_duplicate(step: Step, others: Iterable[Definition]) -> Step:
     if (definition := step.definition) is None:
         return step
     for other in others:
@@ -171,7 +180,8 @@ def _is_same_call(first: Definition, other: Definition) -> bool:
 
     def values(definition: Definition) -> Mapping[str, object]:
         args, kwargs = payload.decode(definition.payload)
-        bound = signature.bind(*[None] * bool(task.takes_context), *args, **kwargs)
+        context_placeholder = [None] if task.takes_context else []
+        bound = signature.bind(*context_placeholder, *args, **kwargs)
         bound.apply_defaults()
         return bound.arguments
 
@@ -181,66 +191,68 @@ def _is_same_call(first: Definition, other: Definition) -> bool:
         return False
 
 
-def _task(entry: BeatEntry, path: str) -> AnyTask:
+def _load_task(entry: BeatEntry, path: str) -> AnyTask:
     advice = f"pass --map {entry.task}=PATH with the path of the task that replaces it."
     try:
-        found = imported(path, "task")
+        task = imported(path, "task")
     except Exception as error:  # Importing runs the project's code.
         cause = str(error).rstrip(".")
         raise UntranslatableError(f"No task was found: {cause}. If the name is not a path, {advice}") from error
-    if not isinstance(found, Task):
-        kind = "still a Celery task" if hasattr(found, "apply_async") else f"a {type(found).__name__}, not a task"
+    if not isinstance(task, Task):
+        kind = "still a Celery task" if hasattr(task, "apply_async") else f"a {type(task).__name__}, not a task"
         raise UntranslatableError(f"{path} is {kind}. Decorate it with django_pgbus.task, or {advice}")
-    backend_of(found)
-    return found if entry.queue is None else found.using(queue_name=entry.queue)
+    backend_of(task)  # Raises InvalidSchedule unless the task uses PgbusBackend.
+    return task if entry.queue is None else task.using(queue_name=entry.queue)
 
 
-def _compared(step: Step, stored: store.StoredSchedule) -> Step:
-    if step.definition is None:
-        return step
-    if stored.is_in_code:
-        return _name_in_code(step.entry)
-    old = stored.definition
-    if old.target.path != step.definition.target.path and stored.declared_by is None:
+def _adjust_to_row(step: Step, definition: Definition, row: store.StoredSchedule) -> Step:
+    if row.is_in_code:
+        return _refuse_name_in_code(step.entry)
+    # Any other row of @recurring has been removed from the code. The import always takes such a row over.
+    is_run_time_row = row.declared_by is None
+    old = row.definition
+    if is_run_time_row and old.target.path != definition.target.path:
         reason = f"A schedule of this name already runs {old.target.path}. Rename the entry, or delete that schedule."
         return Step(entry=step.entry, action="refuse", reason=reason)
     # Keep the policies that were set on the schedule after an earlier import.
-    new = replace(step.definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
-    if _is_same_timing(new, old):
+    new = replace(definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
+    if _is_same_timing(new, old):  # A timing that is only written differently is no change.
         new = replace(new, timing=old.timing)
-    if old.missed != step.entry.missed != "latest":
+    if step.entry.missed not in ("latest", old.missed):  # Celery's settings ask for a policy other than the default.
         step.entry.notes.append(f"The schedule exists, and keeps missed={old.missed!r}.")
-    unchanged = replace(new, payload=old.payload) == old and _is_same_call(new, old) and stored.declared_by is None
-    return replace(step, definition=new, action="leave" if unchanged else "update")
+    is_unchanged = replace(new, payload=old.payload) == old and _is_same_call(new, old) and is_run_time_row
+    return replace(step, definition=new, action="leave" if is_unchanged else "update")
 
 
-def _name_in_code(entry: BeatEntry) -> Step:
+def _refuse_name_in_code(entry: BeatEntry) -> Step:
     return Step(entry=entry, action="refuse", reason="The code declares a schedule of this name. Rename one of them.")
 
 
 # --- Describe what an import from Celery beat does, as a text report or as @recurring lines -----------------
 
-# The label of each action in a dry run, and after --apply.
-LABELS: Final[dict[Action, tuple[str, str]]] = {
-    "create": ("Would create", "Created"),
-    "update": ("Would update", "Updated"),
-    "leave": ("Unchanged", "Unchanged"),
-    "skip": ("Not needed", "Not needed"),
-    "refuse": ("Cannot import", "Cannot import"),
+DRY_RUN_LABELS: Final[dict[Action, str]] = {
+    "create": "Would create",
+    "update": "Would update",
+    "leave": "Unchanged",
+    "skip": "Not needed",
+    "refuse": "Cannot import",
 }
-INTERVALS: Final = (
+APPLIED_LABELS: Final[dict[Action, str]] = {**DRY_RUN_LABELS, "create": "Created", "update": "Updated"}
+INTERVALS_NOTE: Final = (
     "Intervals count from 1970-01-01 00:00 UTC, not from the last run: a daily interval runs at midnight UTC."
 )
 
 
 def describe(steps: Sequence[Step], notes: Sequence[str], *, applied: bool) -> Iterator[str]:
     """Yield the lines of the report. It shows no arguments, because they may be sensitive."""
+    labels = APPLIED_LABELS if applied else DRY_RUN_LABELS
     for step in steps:
-        head = f"{LABELS[step.action][applied]} {step.entry.name!r}:"
+        head = f"{labels[step.action]} {step.entry.name!r}:"
         if (definition := step.definition) is None:
             yield _printable(f"{head} {step.reason}")
             continue
-        timing, target = definition.timing, definition.target
+        timing = definition.timing
+        target = definition.target
         parts = [target.path, f'"{timing}" in {timing.timezone}' if timing.cron else str(timing)]
         if target.queue:
             parts.append(f"queue {target.queue!r}")
@@ -250,9 +262,9 @@ def describe(steps: Sequence[Step], notes: Sequence[str], *, applied: bool) -> I
         yield from (_printable(f"    {note}") for note in step.entry.notes)
     counts = Counter(step.action for step in steps)
     yield ""
-    yield " ".join(f"{labels[applied]}: {counts[action]}." for action, labels in LABELS.items())
+    yield " ".join(f"{label}: {counts[action]}." for action, label in labels.items())
     if any(step.definition and step.definition.timing.every for step in steps):
-        yield INTERVALS
+        yield INTERVALS_NOTE
     yield from map(_printable, notes)
     if not applied:
         yield (
@@ -267,7 +279,7 @@ def as_code(steps: Sequence[Step], notes: Sequence[str]) -> Iterator[str]:
     for step in steps:
         entry = step.entry
         if (definition := step.definition) is None:
-            yield _printable(f"# {LABELS[step.action][0]} {entry.name!r}: {step.reason}")
+            yield _printable(f"# {DRY_RUN_LABELS[step.action]} {entry.name!r}: {step.reason}")
         else:
             yield f"# Above the @task of {definition.target.path}:"
             if not set(registry.MODULES) & set(definition.target.path.split(".")[:-1]):
@@ -276,7 +288,7 @@ def as_code(steps: Sequence[Step], notes: Sequence[str]) -> Iterator[str]:
             if definition.target.queue:
                 yield f"# Beat used the queue {definition.target.queue!r}. Set @task(queue_name=...) to keep it."
             if definition.timing.every:
-                yield f"# {INTERVALS}"
+                yield f"# {INTERVALS_NOTE}"
             yield from _decorator(definition, paused=entry.paused)
         yield ""
 
@@ -290,10 +302,10 @@ def _decorator(definition: Definition, *, paused: bool) -> Iterator[str]:
     parts.append(f"name={json.dumps(definition.name, ensure_ascii=False)}")
     if definition.missed != "latest":
         parts.append(f"missed={json.dumps(definition.missed)}")
-    given = payload.decode(definition.payload)
-    args, kwargs = masked(definition.target.load(), *given)
+    real_args, real_kwargs = payload.decode(definition.payload)
+    args, kwargs = masked(definition.target.load(), real_args, real_kwargs)
     parts += [f"{name}={value!r}" for name, value in (("args", args), ("kwargs", kwargs)) if value]
-    if (args, kwargs) != (list(given[0]), given[1]):
+    if (args, kwargs) != (list(real_args), real_kwargs):
         yield "# Sensitive arguments are masked. Fill them in."
     if paused:
         yield "# Beat does not run it at present, so it is commented out."

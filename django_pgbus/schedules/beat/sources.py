@@ -40,28 +40,33 @@ def read_config(path: str, timezone: str | None) -> tuple[list[BeatEntry], Celer
 
     Raises SourceError.
     """
-    celery = CelerySettings(given_timezone=timezone)
     if path == "settings":
-        found = getattr(settings, "CELERY_BEAT_SCHEDULE", None) or celery.get("beat_schedule")
-        if found is None:
+        celery = CelerySettings(given_timezone=timezone)
+        beat_schedule = getattr(settings, "CELERY_BEAT_SCHEDULE", None) or celery.get("beat_schedule")
+        if beat_schedule is None:
             raise SourceError("The settings have no CELERY_BEAT_SCHEDULE. Give --from the dotted path of the dict.")
     else:
-        parent, _, name = path.rpartition(".")
         try:
-            found = imported(path, "beat_schedule")
-            if name == "beat_schedule":
-                celery = CelerySettings((_holder(parent),), None, timezone)
-            elif name.endswith("BEAT_SCHEDULE"):
-                namespace = name.removesuffix("BEAT_SCHEDULE")
-                celery = CelerySettings(
-                    (_holder(parent), settings), namespace if "_" in namespace else "CELERY_", timezone
-                )
+            beat_schedule = imported(path, "beat_schedule")
+            celery = _settings_beside(path, timezone)
         except ImportError as error:
             raise SourceError(str(error)) from error
-    if not isinstance(found, Mapping):
-        raise SourceError(f"Expected a beat_schedule dict at {path}, got {type(found).__name__}.")
+    if not isinstance(beat_schedule, Mapping):
+        raise SourceError(f"Expected a beat_schedule dict at {path}, got {type(beat_schedule).__name__}.")
     zone = celery.timezone()
-    return [_entry(str(name), fields, zone) for name, fields in found.items()], celery
+    return [_entry(str(name), fields, zone) for name, fields in beat_schedule.items()], celery
+
+
+def _settings_beside(path: str, timezone: str | None) -> CelerySettings:
+    """The dict's own name shows how the project spells Celery's other settings. Any other name implies Django's."""
+    parent, _, name = path.rpartition(".")
+    if name == "beat_schedule":
+        return CelerySettings(holders=(_holder(parent),), namespace=None, given_timezone=timezone)
+    if name.endswith("BEAT_SCHEDULE"):
+        prefix = name.removesuffix("BEAT_SCHEDULE")
+        namespace = prefix if "_" in prefix else "CELERY_"  # The old name CELERYBEAT_SCHEDULE shows no namespace.
+        return CelerySettings(holders=(_holder(parent), settings), namespace=namespace, given_timezone=timezone)
+    return CelerySettings(given_timezone=timezone)
 
 
 def _holder(path: str) -> Any:
@@ -92,13 +97,15 @@ def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
 def rounded(timing: Timing) -> Timing:
     """Return the timing of an interval with `relative=True`, which ends on a whole local day, hour or minute."""
     assert timing.every is not None
-    day, hour = timedelta(days=1), timedelta(hours=1)
+    day = timedelta(days=1)
+    hour = timedelta(hours=1)
     unit = next((unit for unit in (day, hour, timedelta(minutes=1)) if timing.every >= unit), timing.every)
     every = timing.every // unit * unit
     # Intervals count from midnight UTC, which suffices if the zone's offset is a whole number of units all year.
     offsets = (datetime(datetime.now(UTC).year, month, 1, tzinfo=timing.zone).utcoffset() for month in range(1, 13))
     if unit < hour or not any(offset and offset % unit for offset in offsets):
         return replace(timing, every=every)
+    # Otherwise only a cron expression follows the local clock, and it can express only a week or an even part of a day.
     if every == 7 * day:
         return parse_timing("@weekly", timezone=timing.timezone)
     if day % every:
@@ -110,15 +117,19 @@ def rounded(timing: Timing) -> Timing:
 
 
 def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
-    """Return the timing of an entry's `schedule`. See `to_cron()`. Raises UntranslatableError or InvalidSchedule."""
+    """
+    Translate an entry's `schedule`. Raises UntranslatableError or InvalidSchedule.
+
+    Pass `in_code` for a schedule that workers declare. Only such a one can combine any days of the month with weekdays.
+    """
     if isinstance(value, (int, float, timedelta)):
         return parse_timing(every=value, timezone=timezone)
     # Match the schedule's exact class, because a subclass can override is_due() and run at any time.
-    kind = type(value).__name__
-    if kind == "schedule":
+    class_name = type(value).__name__
+    if class_name == "schedule":
         return parse_timing(every=value.run_every, timezone=timezone)
-    if kind in ("crontab", "TzAwareCrontab"):
-        if kind == "TzAwareCrontab":
+    if class_name in ("crontab", "TzAwareCrontab"):
+        if class_name == "TzAwareCrontab":
             timezone = value.tz or timezone
         elif value.nowfun is not None:
             raise UntranslatableError(
@@ -127,10 +138,10 @@ def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
             )
         expression = to_cron({name: getattr(value, name) for name in FIELDS}, in_code=in_code)
         return parse_timing(expression, timezone=timezone).with_both_days()
-    if kind in ("solar", "clocked"):
-        raise UntranslatableError(SOLAR if kind == "solar" else ONCE)
+    if class_name in ("solar", "clocked"):
+        raise UntranslatableError(SOLAR if class_name == "solar" else ONCE)
     raise UntranslatableError(
-        f"Expected a number, a timedelta, a crontab or a schedule, got {kind}. Declare it with @recurring."
+        f"Expected a number, a timedelta, a crontab or a schedule, got {class_name}. Declare it with @recurring."
     )
 
 
@@ -152,24 +163,27 @@ def read_tables(alias: str, timezone: str) -> list[BeatEntry]:
             f"The database {alias!r} has no table {TASKS}. Name another database with --database, or import a "
             "beat_schedule dict with --from."
         )
-    tasks, crons, intervals = (_rows(alias, table) for table in (TASKS, CRONTABS, INTERVALS))
+    tasks = _rows_by_id(alias, TASKS)
+    crons = _rows_by_id(alias, CRONTABS)
+    intervals = _rows_by_id(alias, INTERVALS)
     entries = []
     for row in tasks.values():
         entry = BeatEntry(name=row["name"], task=row["task"])
         try:
             entry.read_state(row)
             timing = _row_timing(row, crons.get(row["crontab_id"]), intervals.get(row["interval_id"]), timezone)
-            entry.args, entry.kwargs = _json(row, "args") or [], _json(row, "kwargs") or {}
+            entry.args = _json(row, "args") or []
+            entry.kwargs = _json(row, "kwargs") or {}
             options = {name: row.get(name) for name in ("queue", "exchange", "routing_key", "priority")}
             entry.read_options({**options, "expires": row.get("expire_seconds"), "headers": _json(row, "headers")})
-            entry.timing = timing
+            entry.timing = timing  # This comes last, because an entry with a problem must have no timing.
         except (UntranslatableError, InvalidSchedule) as error:
             entry.problem = str(error)
         entries.append(entry)
     return entries
 
 
-def _rows(alias: str, table: str) -> dict[int, Row]:
+def _rows_by_id(alias: str, table: str) -> dict[int, Row]:
     connection = connections[alias]
     with connection.cursor() as cursor:
         # Older releases have fewer columns, so select whichever exist.
