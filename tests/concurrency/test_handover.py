@@ -130,7 +130,7 @@ def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
 def a_handover(*, busy=0, buffered=0):
     """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
-    group.threads = SimpleNamespace(taken=0, busy=busy, buffered=buffered, unassigned=buffered)
+    group.threads = SimpleNamespace(jobs_taken=0, busy=busy, buffered=buffered, jobs_without_thread=buffered)
     group._measured, group._average_seconds = True, 0.01
     group.set_levels({Level("default", 0): False})
     group.put = mock.Mock()

@@ -175,7 +175,7 @@ def test_async_jobs_that_fail_together_halve_the_limit_once(monkeypatch, running
         has_children=False,
         empty=False,
         running=running,
-        threads=SimpleNamespace(busy=0, unassigned=0),
+        threads=SimpleNamespace(busy=0, jobs_without_thread=0),
         coroutines=SimpleNamespace(pending=running),
         close_idle_connections=lambda: None,
     )

@@ -19,7 +19,7 @@ from tests.support.running import a_plan
 class Stuck:
     """Threads all of which run something long."""
 
-    busy, taken, pending = 4, 0, 0
+    busy, jobs_taken, pending = 4, 0, 0
 
     def __init__(self) -> None:
         self.buffer: list[Any] = []
@@ -76,7 +76,7 @@ def test_stale_jobs_are_not_claimed_again_until_a_thread_is_free(group: Any, clo
     assert not group.threads.buffered
     group.threads.busy -= 1
     assert group.capacity() == 1
-    group.threads.taken += 1
+    group.threads.jobs_taken += 1
     assert group.capacity() > 1
 
 

@@ -30,14 +30,14 @@ def test_the_worker_sends_a_check_for_news_or_a_deadline(pipe, monkeypatch):
     handle = processes.Child(SimpleNamespace(start=lambda *channels: SimpleNamespace(pid=os.getpid())), 0, None)
     job = DeliveryFactory()
 
-    def checks(*, is_overdue=False):
+    def checks(*, is_interrupt_due=False):
         handle._has_unanswered_check = False
-        handle._check(job, is_overdue=is_overdue)
+        handle._check(job, is_interrupt_due=is_interrupt_due)
         return [check.fields[Delivery].get("discard", False) for check in received(pipe[0])]
 
     with handle._jobs, handle._checks:
         handle._checks = pipe[1]
-        assert [checks(), checks(), checks(is_overdue=True)] == [[False], [], [False]]
+        assert [checks(), checks(), checks(is_interrupt_due=True)] == [[False], [], [False]]
         job.discard = True
         assert [checks(), checks()] == [[True], []]
 
@@ -48,7 +48,7 @@ def test_a_child_reports_each_change_once(pipe, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(signal, "signal", lambda number, handler: None)
         server = child._Server(SimpleNamespace(plan=SimpleNamespace(of_child=None), name="", worker=""), pipe[1], None)
-    server._job = job = DeliveryFactory()
+    server._running_job = job = DeliveryFactory()
 
     def reports():
         server._report("state", only_news=True)

@@ -4,6 +4,9 @@ Find out which of this process's jobs were cancelled, sooner than the next heart
 A cancel request is stored in the database, and a notification says that there is one. Notifications can be lost and do not
 pass through a transaction pooler, so this module also polls for requests while the process holds jobs. A *forced* request
 (`force=True`) also interrupts the job's code. The consumer calls `check_if_due()` in every round, on its own connection.
+
+The SQL says "discard" for "cancel". `job.discard` records that this process knows of a request, and `job.interrupt` that it
+knows of a forced one.
 """
 
 from __future__ import annotations
@@ -53,33 +56,26 @@ class Cancellations:
         self.notified = False
         self._next_poll_at = now + POLL_SECONDS
 
-        # `identity_of(job)` is the delivery's identity: (job id, delivery number, claim time). `held_since` is when it was
-        # claimed.
-        jobs_by_claim = {
+        jobs_by_identity = {
             identity_of(job): job
             for job in self._held.all()
             if job.held_since < claimed_before and _may_need_stopping(job)
         }
-        if not jobs_by_claim:
+        if not jobs_by_identity:
             return
 
-        # The SQL says "discard" for "cancel", and `request.delivery` is the delivery number.
-        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs_by_claim.values()]):
-            job = jobs_by_claim.get((request.id, request.delivery, request.claimed_at))
+        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs_by_identity.values()]):
+            job = jobs_by_identity.get((request.id, request.delivery, request.claimed_at))
             if job is None:
                 continue  # The job has been claimed again since, and the cancel request is for that run.
-            if not job.discard:  # This flag means that this process knows of the cancellation.
+            if not job.discard:
                 job.discard = True
                 self._on_cancelled(job)
-            if request.interrupt_requested:  # The request is forced.
-                job.interrupt = True  # This flag records a forced cancellation, and ends the polls for the job.
+            if request.interrupt_requested:
+                job.interrupt = True
                 self._on_forced(job)
 
 
 def _may_need_stopping(job: Delivery) -> bool:
-    """
-    Return whether a cancel request could still change anything for this job.
-
-    That is so even if the job is already cancelled, because a forced request may follow. `interrupt` records that one has.
-    """
+    """A job that is already cancelled still counts, because a forced request may follow."""
     return not job.ended and not job.interrupt

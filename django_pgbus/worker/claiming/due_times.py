@@ -59,8 +59,7 @@ class DueTimes:
         self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
-    def _read_from_database(self) -> None:
-        """Read the due times that `schedule_read()` has asked for."""
+    def _read_scheduled_queues(self) -> None:
         queues = sorted(self._queues_to_read)
         self._queues_to_read = set()
         self.read_at = float("inf")
@@ -70,16 +69,16 @@ class DueTimes:
 
     def take_due(self) -> dict[str, float]:
         """Remove and return {queue: due time} for the queues that have a due job. The caller must see to its move."""
-        # `read_at` is infinity unless jobs were moved a moment ago, which leaves their queues' next due times unknown.
+        # If jobs were moved a moment ago, their queues' next due times are unknown.
         if time.monotonic() >= self.read_at:
-            self._read_from_database()
+            self._read_scheduled_queues()
 
         now = time.monotonic()
         if now < self.soonest:
             return {}
 
-        due = {queue: due_at for queue, due_at in self._due_at.items() if due_at <= now}
-        for queue in due:
+        due_at_by_queue = {queue: due_at for queue, due_at in self._due_at.items() if due_at <= now}
+        for queue in due_at_by_queue:
             del self._due_at[queue]
         self.soonest = min(self._due_at.values(), default=float("inf"))
-        return due
+        return due_at_by_queue

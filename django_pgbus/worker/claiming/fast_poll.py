@@ -9,7 +9,7 @@ There are two exceptions after a calm notification. If the claim fills the worke
 notification as busy. If the claim misses the job, the worker claims once more later (a *recheck*), because the row may only
 have been locked.
 
-A *queue group* is busy in another sense: it is running a job. That only lengthens the pauses between the claims.
+The pauses between the claims grow while all queue groups are running jobs.
 
 Only the consumer's thread uses these classes. A *round* is one pass of its loop, and all times are monotonic.
 """
@@ -71,8 +71,7 @@ class NotifiedJobs:
         Usually another worker has them. But a claim also skips a row that a transaction has locked for a moment.
         """
         for level, position in self.pending.items():
-            has_missed_job = position != NO_PARTICULAR_JOB and not has_claimed(level, position)
-            if has_missed_job:
+            if position != NO_PARTICULAR_JOB and not has_claimed(level, position):
                 self._recheck_at[level] = time.monotonic() + FAST_POLL_SECONDS
         self.pending.clear()
 
@@ -100,9 +99,9 @@ class FastPoll:
 
         # These decide the length of the pauses.
         self._last_claimed_jobs: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._round_found_jobs = False  # A claim of this round was not empty.
+        self._round_found_jobs = False
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
-        self._busy_seconds = 0.0  # the time from `_idle_at` to the start of this round
+        self._running_seconds = 0.0  # the time from `_idle_at` to the start of this round
 
     def open(self, level: Level | None = None) -> None:
         """
@@ -133,9 +132,9 @@ class FastPoll:
         # long job would lengthen the pauses for the short jobs that run beside it.
         last_claimed_have_ended = all(job.ended for job in self._last_claimed_jobs)
         if last_claimed_have_ended or not all_groups_run_jobs:
-            self._idle_at = now  # The running time counts from here.
+            self._idle_at = now
             self._last_claimed_jobs = []
-        self._busy_seconds = now - self._idle_at
+        self._running_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
         """
@@ -154,9 +153,9 @@ class FastPoll:
         self._last_claimed_jobs = deliveries
 
     @property
-    def is_busy(self) -> bool:
+    def has_long_running_jobs(self) -> bool:
         """Return whether all queue groups have been running jobs for longer than the pause after an empty claim."""
-        return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
+        return self._running_seconds > FAST_POLL_PAUSE_SECONDS
 
     def pause(self, processes_ahead: int) -> float:
         """
@@ -168,11 +167,11 @@ class FastPoll:
         if processes_ahead > 0:  # Those processes are claiming too, and will get most jobs first.
             return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
 
-        # Every queue group has been running jobs for `_busy_seconds`. Say 100 jobs arrive each second, which keeps the
-        # window open for good. Of claims every 2 ms, four in five would find nothing. So pause for as long as the groups
-        # have been running, up to a limit: the new jobs then share a claim, and their wait is in proportion to the run time.
-        if self.is_busy:
-            return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
+        # Say 100 jobs arrive each second, which keeps the window open for good. Of claims every 2 ms, four in five would
+        # find nothing. So pause for as long as the groups have been running jobs, up to a limit: the new jobs then share a
+        # claim, and their wait is in proportion to the run time.
+        if self.has_long_running_jobs:
+            return min(self._running_seconds, PAUSE_WHILE_BUSY_SECONDS)
 
         if self._round_found_jobs:  # The producer may be enqueueing in a loop, so expect its next job very soon.
             return PAUSE_AFTER_CLAIM_SECONDS
@@ -180,7 +179,7 @@ class FastPoll:
 
 
 def _is_running_jobs(group: QueueGroup) -> bool:
-    """Return whether a job is running in a group or in its sibling, which serves the same queues with the other pool."""
+    """A sibling serves the same queues with the other pool, so its jobs count too."""
     if group.running:
         return True
     return group.sibling is not None and bool(group.sibling.running)

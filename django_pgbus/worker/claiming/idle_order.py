@@ -42,9 +42,8 @@ def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
         return ()
 
 
-def _overlap(first: QueueGroupSpec, second: QueueGroupSpec) -> bool:
-    """Return whether two queue groups have a queue in common."""
-    # Try each group's patterns as if they were queue names. For the groups "*" and "mail", both serve the name "mail".
+def _share_a_queue(first: QueueGroupSpec, second: QueueGroupSpec) -> bool:
+    """For the groups "*" and "mail", both serve the name "mail", so try each pattern as if it were a queue's name."""
     patterns = (*first.queues, *second.queues)
     return any(first.serves(pattern) and second.serves(pattern) for pattern in patterns)
 
@@ -74,12 +73,11 @@ class IdleOrder:
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
 
     def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
-        """Store the id, supervisor and queues of every live process."""
+        """Replace the list of live processes. Each row is [id, supervisor, the text of `--queues`]."""
         peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
         if peers == self._peers:
             return
 
-        # Forget what the processes that have gone had announced.
         for id in self._peers.keys() - peers.keys():
             self._announcements.pop(id, None)
         self._going_last &= self._announcements.keys()
@@ -89,8 +87,7 @@ class IdleOrder:
         self.processes_ahead.cache_clear()
 
     def _shares_queue_with(self, peer: Peer) -> bool:
-        """Return whether another process serves any queue of this one."""
-        return any(_overlap(spec, own) for spec in peer.groups for own in self._own_groups)
+        return any(_share_a_queue(spec, own) for spec in peer.groups for own in self._own_groups)
 
     def put(self, id: str, idle_group_numbers: list[int], *, goes_last: bool) -> None:
         """Store a process's announcement of its idle groups. It becomes the first to act, or the last if `goes_last`."""
@@ -123,27 +120,25 @@ class IdleOrder:
         self.processes_ahead.cache_clear()
 
     def clear(self) -> None:
-        """Forget all announcements received."""
+        """Forget the announcements received. The list of peers stays, because it comes from heartbeats."""
         self._announcements.clear()
         self._going_last.clear()
         self.processes_ahead.cache_clear()
 
     def unannounced_peers(self) -> set[str]:
-        """Return the processes that share a queue with this one, and from which no announcement has arrived."""
+        """Return the queue peers that have no place in the order. They may be idle or busy."""
         return self.queue_peers - self._announcements.keys()
 
     def has_peer_to_go_first(self) -> bool:
         """Return whether another process shares a queue with this one, and has not announced that it goes last."""
-        all_go_last = self.queue_peers <= self._going_last
-        return not all_go_last
+        return not self.queue_peers.issubset(self._going_last)
 
     def has_peer_going_last(self) -> bool:
-        """Return whether a process that shares a queue with this one has announced that it goes last."""
+        """Return whether a queue peer has announced that its last job has failed, or that it is stopping."""
         return not self.queue_peers.isdisjoint(self._going_last)
 
     def serves_all_own_queues(self, id: str) -> bool:
-        """Return whether another process serves every queue of this one."""
-        # `queue=None` asks whether the peer's groups serve all queues of this process.
+        """Return whether another process could claim from any queue in which this one may have a backlog."""
         return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), queue=None)
 
     def peers_serving(self, queue: str) -> set[str]:
@@ -164,9 +159,9 @@ class IdleOrder:
             if id == self._own_id:
                 # A process receives its own announcements after a delay. Count a group as idle only if both the last one
                 # sent and the last one received say so.
-                last_sent = self.announced_idle
-                last_received = idle_group_numbers
-                idle_groups = [self._own_groups[number] for number in last_sent if number in last_received]
+                idle_groups = [
+                    self._own_groups[number] for number in self.announced_idle if number in idle_group_numbers
+                ]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
             elif id in self.queue_peers:

@@ -25,15 +25,12 @@ class KnownLevels:
         self.paused_queues: set[str] = set()  # as of the last poll, including the queues that have no level yet
 
     def serves(self, queue: str) -> bool:
-        """Return whether any group of this process serves a queue."""
+        """Return whether `--queues` covers a queue, even one that is paused or has no level yet."""
         return any(group.spec.serves(queue) for group in self._groups)
 
     def is_known_and_unpaused(self, level: Level) -> bool:
         """Return whether jobs may be claimed from this level."""
-        if level not in self.known:
-            return False
-        is_paused = self.known[level]
-        return not is_paused
+        return level in self.known and not self.known[level]
 
     def served_queues(self) -> list[str]:
         """Return the queues whose delayed jobs this process makes ready when they are due."""

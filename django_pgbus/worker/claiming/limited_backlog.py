@@ -19,7 +19,7 @@ MICROSECONDS_PER_SECOND: Final = 1_000_000
 
 
 def _has_waited_behind_limit(job: Delivery) -> bool:
-    """Return whether a job has constraints, such as a limit, and was enqueued long before its claim."""
+    """Any job with constraints counts, if it was enqueued long before its claim."""
     if job.constraints is None:
         return False
     # `claimed_at` is the database's time in microseconds since the epoch.

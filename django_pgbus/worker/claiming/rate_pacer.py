@@ -6,7 +6,8 @@ module, except where noted. The parts are in `limits/rate/`:
 
 - A queue group's `Backlog` lists the heads in its queues. A *head* is the first parked job of a rate key in one queue.
 - The `Scanner` fills the backlogs from the database.
-- `PacedJobs` keeps the claimed jobs until their tokens are due, and then passes them to a thread.
+- `PacedJobs` keeps the claimed jobs until their tokens are due, and then passes them to a thread. It has a *purse* of
+  unspent tokens for each key.
 
 A queue group also *prefetches* ordinary jobs: it claims more than it has free threads, and buffers the rest. Rate-limited
 jobs must start on time, so they have a buffer of their own, which the threads empty first.
@@ -49,24 +50,22 @@ class RatePacer:
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
         # {group: {level: id of its first ready job}}. `choose()` compares these ids to detect ready jobs that are stuck.
         self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
-        self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
+        self.scanner = Scanner(self._backlogs.values())
         # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
         self.paced = PacedJobs(on_capacity)
 
     def refresh(self) -> None:
         """Give back unspent tokens, read the backlogs if it is time, and prepare the groups for jobs that are due soon."""
-        has_returned_tokens = self.paced.give_back()
-        if has_returned_tokens:
+        if self.paced.give_back():
             self.scanner.on_parked()  # The returned tokens may let parked jobs start sooner, so read those again.
         self.scanner.read_if_due()
 
         for group, backlog in self._backlogs.items():
-            # A group that is *pacing* limits its prefetching, so that ordinary jobs do not delay a rate-limited one.
-            group.is_pacing = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
+            # Such a group limits its prefetching, so that ordinary jobs do not delay the rate-limited one.
+            group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
 
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
-        has_unspent_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
-        expects_start = has_unspent_tokens or any(group.is_pacing for group in self._backlogs)
+        expects_start = bool(self.paced.purses) or any(group.expects_rate_limited_job for group in self._backlogs)
         switch_interval.shorten(self, wanted=expects_start)
 
     def stop(self) -> None:
@@ -90,7 +89,7 @@ class RatePacer:
 
     def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
-        if self._backlogs[group].has_due:  # A parked job could be claimed now.
+        if self._backlogs[group].has_due:
             return True
 
         # Each claimed job that waits for its token will need a thread. If there is such a job, a free thread is spare only
@@ -107,27 +106,23 @@ class RatePacer:
         4 prefetched jobs and 1 rate-limited job waiting, it has room for 3 more.
         """
         backlog = self._backlogs[group]
-        # No parked job's rate limit lets it start yet.
         if backlog.next_due() != CLAIMABLE_NOW:
             return 0
 
-        # These are the next ordinary job in the buffer, if any, and how many more rate-limited jobs may overtake it.
         first_prefetched, room_to_overtake = group.threads.overtakable()
         if first_prefetched and not backlog.precedes(first_prefetched):
             return 0  # A rate-limited job would overtake a prefetched job that should start first.
 
-        free_places = group.capacity()
+        room = group.capacity()
         if not group.has_children:  # In the process pool, a rate-limited job is claimed only for a free child.
-            free_places = max(free_places, room_to_overtake)
+            room = max(room, room_to_overtake)
 
         # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.
-        used_places = group.threads.buffered_first  # the rate-limited jobs that wait for a thread
-        is_over_half_full = used_places > free_places
-        if is_over_half_full:
+        if group.threads.buffered_overtaking > room:
             return 0
 
-        claimed_but_not_buffered = self._reserved(group)  # These jobs wait for a rate token or a row lock.
-        return max(0, free_places - claimed_but_not_buffered)
+        # Claimed jobs that still wait for a token or a row lock will need some of the room.
+        return max(0, room - self._reserved(group))
 
     def choose(
         self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]
@@ -141,9 +136,9 @@ class RatePacer:
         """
         backlog = self._backlogs[group]
         first_ready_ids = pacing.read_first_ready_ids(floors) if floors else {}
-        chosen = backlog.choose(limit, first_ready_ids, paused)
-        if chosen:
-            return chosen
+        heads = backlog.choose(limit, first_ready_ids, paused)
+        if heads:
+            return heads
 
         # No head may go before the ready jobs. Say those were also first last time, and are still unclaimed although the
         # group has room. Then another transaction must have locked them, so choose as if no job were ready.
@@ -151,12 +146,12 @@ class RatePacer:
         self._previous_ready_ids[group] = first_ready_ids
         has_room = group.capacity() > self._reserved(group)
         if has_room and ready_jobs_are_unchanged:
-            return backlog.choose(limit, {}, paused)  # `{}` says that no level has a ready job.
-        return {}  # The ready jobs go first, so claim no rate-limited one.
+            return backlog.choose(limit, {}, paused)
+        return {}
 
-    def on_claimed(self, group: QueueGroup, chosen: Iterable[Head], count: int) -> None:
-        """Update the backlogs after a claim of the `chosen` jobs has returned `count` jobs."""
-        keys = {head.key for head in chosen}
+    def on_claimed(self, group: QueueGroup, heads: Iterable[Head], count: int) -> None:
+        """Update the backlogs after a claim from the keys of these heads has returned `count` jobs."""
+        keys = {head.key for head in heads}
         self.reread(list(keys))  # The claimed jobs were the heads, so each key may have a new one.
         if not count:  # Another worker may have locked the keys. Do not retry in a tight loop.
             self._backlogs[group].postpone(keys)

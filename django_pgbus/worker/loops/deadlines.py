@@ -41,7 +41,6 @@ class DeadlineLoop(Loop):
         # Check for expired leases at fixed intervals, not on every step. Steps can be very frequent, because each job
         # that starts with a timeout wakes this thread.
         if time.monotonic() >= self._next_check_at:
-            # `_check_leases()` stops the runs whose leases were not renewed, and returns the seconds until its next call.
             self._next_check_at = time.monotonic() + self._check_leases()
             # The server would end a transaction that sends nothing for long, as while a job's slow code runs in it.
             idle_transactions.keep_alive()
@@ -49,12 +48,10 @@ class DeadlineLoop(Loop):
         # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give
         # them more time to stop before they count as stuck.
         now = time.monotonic()
-        was_stalled = now > self._next_step_at + STALLED_AFTER_SECONDS
-        if was_stalled:
+        if now > self._next_step_at + STALLED_AFTER_SECONDS:
             self._watch.reprieve(now)
 
-        # Interrupt the runs that are due. The result lists those past their hard limit, which only the end of the process
-        # can stop.
+        # Only the end of the process can stop a run that is past its hard limit.
         stuck_runs = self._watch.interrupt(now)
         if stuck_runs:
             self._on_stuck()

@@ -68,19 +68,18 @@ class DelayedSuccesses:
         delay.first_failed_at = min(delay.first_failed_at, now)
         self._waiting[success.delivery] = success
 
-        # If writes keep failing, the worker's status shows it (`is_lasting`), and the backoff grows.
+        # If writes keep failing, the worker's status shows it, and the backoff grows.
         self._failing_since = min(self._failing_since, tried_at)
         self._failed_writes += 1
         self._retry_at = now + backoff(self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
         # If other successes get through, only this job is affected. Its retries must not keep the completer from them, so
         # pause for a multiple of the time that this write has wasted.
-        others_were_stored_since = self._last_stored_at > delay.first_failed_at
-        if others_were_stored_since:
+        if self._last_stored_at > delay.first_failed_at:
             write_seconds = now - tried_at
             self._yield_until = now + min(YIELD_FACTOR * write_seconds, MAX_YIELD_SECONDS)
         else:
-            self.general_failures += 1  # If this repeats, the worker's readiness probe fails.
+            self.general_failures += 1  # If this repeats, the worker's readiness check fails.
 
     def note_stored(self) -> None:
         """Record that some job's success has been settled, which shows that the database accepts writes."""
@@ -99,8 +98,8 @@ class DelayedSuccesses:
         if not self._waiting:
             return math.inf
 
-        # Nor must it yield once the job's lease is overdue, that is, was not renewed in time. The lease of a locked row is
-        # not renewed, so the job could be requeued as soon as the lock is released.
+        # The lease of a locked row is not renewed. Once it is overdue, the job could be requeued as soon as the lock is
+        # released, so its retry must not yield.
         next_job = next(iter(self._waiting))
         may_yield = not is_urgent and not is_overdue(next_job.confirmed_at, next_job.lease)
         due_at = max(self._retry_at, self._yield_until) if may_yield else self._retry_at

@@ -2,7 +2,8 @@
 The thread that runs the sweeps: periodic maintenance, such as deleting old results. `sweeps.py` lists them.
 
 Every worker process has this thread, but only the one that the heartbeat has elected as the dispatcher runs the sweeps and
-holds a connection for them. A sweep works in batches of rows, so that a large one does not hold up the others.
+holds a connection for them. A sweep processes at most `batch` rows at a time, so that a large one does not hold up the
+others. A `batch` of 0 means that it does not work in batches.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Dispatcher(ConnectedLoop):
             sweep._replace(function=partial(sweep.function, Bookmark())) if sweep.resumes else sweep for sweep in sweeps
         ]
         self._began = time.monotonic()
-        self._due_at = {sweep.name: 0.0 for sweep in sweeps}  # Every sweep is due at the start.
+        self._due_at = {sweep.name: 0.0 for sweep in sweeps}
 
         # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed.
         self._never_finished = set(self._due_at)  # the names of the sweeps that have not
@@ -55,10 +56,10 @@ class Dispatcher(ConnectedLoop):
             # reconnect, so nothing must wait for it.
             self.outage.leave(self)
             return ELECTION_CHECK_SECONDS
-        return super().step()  # This connects and calls `work()`.
+        return super().step()
 
     def connected(self) -> None:
-        """Make the planner use indexes regardless of table statistics."""
+        """Make the sweeps use indexes on each new connection, whatever the table statistics say."""
         BY_INDEX.hold()
 
     def work(self) -> float:
@@ -67,8 +68,7 @@ class Dispatcher(ConnectedLoop):
         due_sweeps = [sweep for sweep in self._sweeps if self._due_at[sweep.name] <= now]
 
         # A sweep that `needs` a feature is skipped while the project does not use that feature.
-        any_needs_feature = any(sweep.needs for sweep in due_sweeps)
-        unused_features = self._unused_features() if any_needs_feature else set()
+        unused_features = self._unused_features() if any(sweep.needs for sweep in due_sweeps) else set()
 
         for sweep in due_sweeps:
             if self.stopping or not self._is_elected():
@@ -78,7 +78,7 @@ class Dispatcher(ConnectedLoop):
                 self._due_at[sweep.name] = time.monotonic() + BATCH_PAUSE_SECONDS
             else:
                 self._due_at[sweep.name] = self._next_run_at(sweep)
-                self._never_finished.discard(sweep.name)  # It has run out of rows, or failed.
+                self._never_finished.discard(sweep.name)
 
         if self.swept_at is None and not self._never_finished:
             self.swept_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.
@@ -117,11 +117,10 @@ class Dispatcher(ConnectedLoop):
         try:
             row_count = retrying(sweep.function) if is_needed else 0
         except Exception as error:
-            if self.is_loss(error):  # The connection is lost, which is not this sweep's fault.
+            if self.is_loss(error):  # A lost connection is not this sweep's fault.
                 raise
             signals.sweep_failed.send_robust(sender=type(self), name=sweep.name, exception=error)
             return False
 
         signals.sweep_done.send_robust(sender=type(self), name=sweep.name, count=row_count)
-        works_in_batches = bool(sweep.batch)  # `batch` is the most rows that one run processes, or 0.
-        return works_in_batches and row_count >= sweep.batch
+        return bool(sweep.batch) and row_count >= sweep.batch

@@ -52,10 +52,10 @@ class ListenLoop(Loop):
     def step(self) -> float:
         """Wait for notifications, and test periodically that they still arrive. Return 0, as the step itself waits."""
         if not self._session.connected:
-            self.is_receiving = None  # unknown until the test below
+            self.is_receiving = None
             self._session.open()
-            self._on_connected()  # The other loops poll for what they have missed.
-            self._next_test_at = 0.0  # Test the new connection at once.
+            self._on_connected()
+            self._next_test_at = 0.0
 
         now = time.monotonic()
         if now >= self._next_test_at:
@@ -66,7 +66,6 @@ class ListenLoop(Loop):
             return 0.0
 
         timeout = min(MAX_WAIT_SECONDS, self._next_test_at - time.monotonic())
-        # `stop()` makes `_stop_receiver` readable, which ends this wait.
         notifications = self._session.wait(timeout, self._stop_receiver.fileno())
         self._deliver(notifications)
         return 0.0
@@ -74,7 +73,7 @@ class ListenLoop(Loop):
     def on_error(self, error: BaseException) -> float:
         """Close the connection. The next step opens a new one."""
         self._session.close()
-        self.is_receiving = None  # unknown until the next connection has been tested
+        self.is_receiving = None
         return super().on_error(error)
 
     def stop(self) -> None:
@@ -91,11 +90,10 @@ class ListenLoop(Loop):
             self._session.close()
 
     def _self_test(self) -> None:
-        """Send a test notification, and report it if the listener has stopped or resumed receiving."""
         has_arrived, other_notifications = self._session.self_test()
         self._deliver(other_notifications)  # These have arrived while the test was waiting for its own.
 
-        previous_test_failed = self.is_receiving is False  # None means that this is the connection's first test.
+        previous_test_failed = self.is_receiving is False
         if has_arrived and previous_test_failed:
             signals.listener_hears.send_robust(sender=type(self))
         elif not has_arrived and not previous_test_failed:

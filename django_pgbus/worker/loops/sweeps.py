@@ -19,11 +19,10 @@ from django_pgbus.worker import sequences, sql
 
 def purge_unresponsive_workers() -> int:
     """Delete workers with no heartbeat for an hour and return how many. Locks: workers (skipping)."""
-    return sql.DELETE_UNRESPONSIVE.count(limit=sweeps.MAX_ROWS_PER_SWEEP)  # `count()` executes the statement.
+    return sql.DELETE_UNRESPONSIVE.count(limit=sweeps.MAX_ROWS_PER_SWEEP)
 
 
 SWEEPS: Final = (
-    # Each has a name, an interval in seconds, a function, and optionally a batch size.
     Sweep("find levels", 60, sweeps.find_levels),
     Sweep("advance sequences", 300, sequences.advance_all),
     # Sweeps that are due together run in this order. The frequent ones come first, because jobs wait for them.

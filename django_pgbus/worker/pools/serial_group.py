@@ -21,11 +21,11 @@ from django_pgbus.worker.pools.child_group import ChildGroup
 class SerialGroup(ChildGroup):
     """Its one thread either runs a job or waits for the child that does, so sync jobs run in the order of their claims."""
 
-    has_children = False  # That flag means that all of a group's jobs run in children. Here only some do.
+    has_children = False  # Only some of this group's jobs run in children.
 
     @property
     def pool(self) -> Pool:
-        """Return the pool that this group claims for. It takes the jobs of both."""
+        """This group claims the jobs of both pools, so that they keep their order."""
         return Pool.EITHER
 
     def close_idle_connections(self) -> None:
