@@ -18,8 +18,8 @@ from django_pgbus.execution.failures import rewritten_copy
 from django_pgbus.signals import report_error
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.events.examples import tells_secrets  # noqa: F401
-from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, follow  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_declared_groups, run_consumer_groups  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 
 pytestmark = COMMITTED_WITH_AUTH
 
@@ -95,7 +95,7 @@ def fail_a_handler():
 def fail_a_consumer():
     a_stream().append({"token": SECRET})
     a_group(consumes, max_attempts=1, sensitive=["token"])
-    follow()
+    run_consumer_groups()
 
 
 @pytest.mark.parametrize(

@@ -50,7 +50,7 @@ from tests.support.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
-from tests.support.locks_page import answer, ask, logged
+from tests.support.locks_page import logged, open_confirmation, post_confirmation
 from tests.support.markup import EVIL, harmless, listed_ids, outcomes
 from tests.support.queueing import complete
 from tools.scale.measure import visit
@@ -568,12 +568,12 @@ def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> 
     SubscriptionFactory(pattern="orders.*")
     SubscriptionFactory(pattern="orders.#")
     url = shown(admin_client)["subscriptions"]["rows"][0]["unbind_url"]
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     told_before = unescape(asked.content.decode())
     assert "Unbind tests.admin.handlers.audit from orders.#?" in told_before
     assert asked.context["warning"] in told_before
     assert Subscription.objects.count() == 2, "GET changes nothing"
-    assert outcomes(answer(admin_client, url, asked)) == [("success", None)]
+    assert outcomes(post_confirmation(admin_client, url, asked)) == [("success", None)]
     assert [row.pattern for row in Subscription.objects.all()] == ["orders.*"]
     assert [(model, text) for model, _, text in logged()] == [("subscription", "Unbound from orders.#.")]
     again = admin_client.post(url, {"post": "yes"}, follow=True)

@@ -27,7 +27,7 @@ from tests.support.factories import (
     SlotFactory,
     UniquenessKeyFactory,
 )
-from tests.support.locks_page import PAGE, limited, shown, unique_rows
+from tests.support.locks_page import PAGE, limited, page_context, unique_rows
 from tests.support.rows import now
 from tests.support.terminal import document, pgbus
 
@@ -175,7 +175,7 @@ def test_the_task_is_shown_only_to_a_user_who_may_view_the_job(login, task):
 def test_a_key_that_is_freed_between_two_queries_does_not_make_the_list_look_cut(admin_client, monkeypatch):
     enqueue(unique, "a")
     monkeypatch.setattr(uniqueness_stats, "total", lambda limit: Count(2))
-    assert shown(admin_client)["unique"]["most"] == ""
+    assert page_context(admin_client)["unique"]["most"] == ""
 
 
 def test_a_backlog_is_cut_off_like_other_counts_except_in_json(admin_client):

@@ -17,7 +17,7 @@ from django_pgbus import set_concurrency_limit
 from django_pgbus.actions.keys import DISCARD_LOCK
 from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
-from django_pgbus.postgres.keys import shown as shown_name
+from django_pgbus.postgres.keys import page_context as shown_name
 from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting.keys import concurrency_keys
 from tests.admin.conftest import Login
@@ -27,14 +27,14 @@ from tests.support.factories import BlockedExecutionFactory, UniquenessKeyFactor
 from tests.support.locks_page import (
     PAGE,
     address,
-    answer,
-    ask,
     confirm,
-    levels,
     limited,
     logged,
-    shown,
-    told,
+    message_levels,
+    message_texts,
+    open_confirmation,
+    page_context,
+    post_confirmation,
     unique_rows,
 )
 from tests.support.markup import listed_ids
@@ -76,7 +76,7 @@ def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Cli
     assert ([holder["job"] for holder in opened["holders"]], opened["more"]) == (ids[:2], "")
     assert leases(admin_client) == ["running", "waiting"]
     assert leases(admin_client, "b") == ["waiting"]
-    cards = {str(card["label"]): card["number"] for card in shown(admin_client)["limited"]["cards"]}
+    cards = {str(card["label"]): card["number"] for card in page_context(admin_client)["limited"]["cards"]}
     assert (cards["parked jobs"], cards["slots held"], cards["keys at their limit"]) == ("3", "3", "2")
     assert cards["oldest wait"]
     assert listed_ids(admin_client, row["parked_url"]) == ids[2:]
@@ -117,7 +117,7 @@ def test_jobs_waiting_for_a_uniqueness_key_are_counted_separately(admin_client: 
     row = unique_rows(admin_client)["a"]
     assert (row["job"], row["strategy"], row["waiting"]) == (first, "while executing", "1")
     assert listed_ids(admin_client, row["waiting_url"]) == [second]
-    (card, *_) = shown(admin_client)["limited"]["cards"]
+    (card, *_) = page_context(admin_client)["limited"]["cards"]
     assert card["number"] == "0"
     assert card["note"].startswith("and 1 waiting")
     assert limited(admin_client) == {}
@@ -168,7 +168,7 @@ def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> No
             )
         admin_client.get(reverse(PAGE))
         with CaptureQueriesContext(connection) as queries:
-            found = shown(admin_client)
+            found = page_context(admin_client)
         asked.append(len(queries))
     assert (len(found["unique"]["rows"]), len(found["limited"]["rows"])) == (100, 100)
     assert (found["unique"]["most"], found["limited"]["most"]) == ("100", "100")
@@ -181,11 +181,11 @@ def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> No
 def test_release_frees_the_slots_of_waiting_jobs_and_promotes_the_next(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     url = limited(admin_client)["a"]["release_url"]
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     assert dict(asked.context["hidden"])["running"] == ""
     assert not asked.context["stern"]
     assert slots() == {first: 1}, "GET changes nothing"
-    assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
+    assert message_texts(post_confirmation(admin_client, url, asked)) == ["1 slot was released."]
     assert slots() == {second: 1}
     assert logged() == [("semaphore", "a", "1 slot was released.")]
 
@@ -193,7 +193,7 @@ def test_release_frees_the_slots_of_waiting_jobs_and_promotes_the_next(admin_cli
 def test_the_admin_log_names_the_user_who_released(admin_user: Any, login: Login) -> None:
     enqueue(one, "a")
     anna, url = login(is_superuser=True), address("release", key="a")
-    answer(anna, url, ask(anna, url))
+    post_confirmation(anna, url, open_confirmation(anna, url))
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
@@ -201,13 +201,13 @@ def test_releasing_a_running_holder_needs_the_force_confirmation(admin_client: C
     first, second = enqueue(one, "a"), enqueue(one, "a")
     old = run()
     url = address("release", key="a")
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     text = asked.content.decode()
     assert asked.context["stern"]
     assert "probably still running" in text
     assert asked.context["destroys"]
     assert dict(asked.context["hidden"])["running"] == f"{first}:{old.delivery}"
-    assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
+    assert message_texts(post_confirmation(admin_client, url, asked)) == ["1 slot was released."]
     assert (state(first), state(second), slots()) == ("parked", "ready", {second: 1})
     assert complete(old) == set()
 
@@ -216,8 +216,8 @@ def test_a_post_without_the_force_confirmation_keeps_running_holders(admin_clien
     first = enqueue(one, "a")
     run()
     response = admin_client.post(address("release", key="a"), {"post": "yes"}, follow=True)
-    assert levels(response) == ["warning"]
-    assert told(response)[0].startswith("1 running job")
+    assert message_levels(response) == ["warning"]
+    assert message_texts(response)[0].startswith("1 running job")
     assert slots() == {first: 1}
     assert logged() == []
 
@@ -225,9 +225,9 @@ def test_a_post_without_the_force_confirmation_keeps_running_holders(admin_clien
 def test_a_job_that_started_after_the_plain_confirmation_keeps_its_slot(admin_client: Client) -> None:
     first, second = enqueue(two, "a"), enqueue(two, "a")
     url = address("release", key="a")
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     assert claim_and_pick_up(limit=1).taken[0].id == first
-    assert levels(answer(admin_client, url, asked)) == ["success", "warning"]
+    assert message_levels(post_confirmation(admin_client, url, asked)) == ["success", "warning"]
     assert first in slots()
     assert state(second) == "ready"
 
@@ -237,10 +237,10 @@ def test_a_run_other_than_the_confirmed_one_keeps_its_slot(admin_client: Client)
     second = enqueue(one, "a")
     old = run()
     url = address("release", key="a")
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     complete(old)
     assert run().id == second
-    assert levels(answer(admin_client, url, asked)) == ["warning"]
+    assert message_levels(post_confirmation(admin_client, url, asked)) == ["warning"]
     assert slots() == {second: 1}
 
 
@@ -248,10 +248,10 @@ def test_a_later_delivery_of_the_same_job_is_another_run(admin_client: Client) -
     first = enqueue(one, "a")
     old = run()
     url = address("release", key="a")
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     recover.requeue([(old.id, old.delivery)])
     assert run().delivery > old.delivery
-    answer(admin_client, url, asked)
+    post_confirmation(admin_client, url, asked)
     assert slots() == {first: 1}
 
 
@@ -274,7 +274,7 @@ def test_an_unresponsive_holder_is_released_by_the_plain_confirmation(admin_clie
     old = run()
     expire_leases(first)
     url = address("release", key="a")
-    assert not ask(admin_client, url).context["stern"]
+    assert not open_confirmation(admin_client, url).context["stern"]
     confirm(admin_client, url)
     assert slots() == {second: 1}
     assert complete(old) == set()
@@ -288,13 +288,13 @@ def test_discard_parked_shows_the_count_and_keeps_jobs_parked_later(admin_client
     shown_then = [enqueue(one, "a") for _ in range(3)]
     other = (enqueue(one, "b"), enqueue(one, "b"))[1]
     url = limited(admin_client)["a"]["discard_url"]
-    asked = ask(admin_client, url)
+    asked = open_confirmation(admin_client, url)
     text = asked.content.decode()
     assert "Discard 3 parked jobs?" in text
     assert asked.context["destroys"]
     since = enqueue(one, "a")
     assert parked() == sorted([*shown_then, other, since]), "GET changes nothing"
-    assert told(answer(admin_client, url, asked)) == ["3 parked jobs were discarded."]
+    assert message_texts(post_confirmation(admin_client, url, asked)) == ["3 parked jobs were discarded."]
     assert [state(id) for id in shown_then] == ["discarded"] * 3
     assert (state(first), state(since), state(other)) == ("ready", "parked", "parked")
     (started, finished) = logged()
@@ -319,9 +319,9 @@ def test_discard_parked_asks_again_without_an_upper_id(up_to: str, admin_client:
 def test_discard_lock_frees_the_key_and_leaves_the_job(admin_client: Client) -> None:
     first = enqueue(unique, "a")
     url = unique_rows(admin_client)["a"]["discard_url"]
-    assert "it may exist twice" in ask(admin_client, url).content.decode()
+    assert "it may exist twice" in open_confirmation(admin_client, url).content.decode()
     assert keys() == {"a": first}, "GET changes nothing"
-    assert told(confirm(admin_client, url)) == [f"The lock of job {first} was released."]
+    assert message_texts(confirm(admin_client, url)) == [f"The lock of job {first} was released."]
     assert keys() == {}
     assert state(first) == "ready"
     assert logged() == [("uniquenesskey", "a", f"The lock of job {first} was released.")]
@@ -333,7 +333,7 @@ def test_discard_lock_promotes_a_job_that_waits_for_the_key(admin_client: Client
     claim_and_pick_up()
     assert state(second) == "parked"
     url = address("discard_lock", key="a", job=first)
-    assert "may be done twice" in ask(admin_client, url).content.decode()
+    assert "may be done twice" in open_confirmation(admin_client, url).content.decode()
     confirm(admin_client, url)
     assert state(second) == "ready"
 
@@ -344,7 +344,7 @@ def test_discard_lock_keeps_a_lock_that_another_job_has_taken_since(admin_client
     complete(run())
     second = enqueue(unique, "a")
     response = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(response) == [DISCARD_LOCK.not_found_message]
+    assert message_texts(response) == [DISCARD_LOCK.not_found_message]
     assert keys() == {"a": second}
 
 
@@ -387,20 +387,20 @@ def test_actions_work_for_a_hashed_key(admin_client: Client) -> None:
     assert shown_name(key) != key
     enqueue(one, key)
     response = confirm_without_asking(admin_client, address("release", key=stored(key)))
-    assert told(response) == ["1 slot was released."]
+    assert message_texts(response) == ["1 slot was released."]
     assert slots() == {}
 
 
 def test_a_run_that_began_after_the_page_was_shown_keeps_its_slot(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
-    shown = run()
+    page_context = run()
     url = address("release", key="a")
     hidden = dict(admin_client.get(url).context["hidden"])
-    complete(shown)
+    complete(page_context)
     assert run().id == second
     response = admin_client.post(url, {"post": "yes", **hidden}, follow=True)
-    assert levels(response) == ["warning"]
-    assert told(response)[0].startswith("1 running job")
+    assert message_levels(response) == ["warning"]
+    assert message_texts(response)[0].startswith("1 running job")
     assert list(slots()) == [second]
     assert state(first) == "succeeded"
 

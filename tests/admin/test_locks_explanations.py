@@ -27,7 +27,7 @@ from tests.support.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.support.locks_page import PAGE, address, ask, confirm, limited, unique_rows
+from tests.support.locks_page import PAGE, address, confirm, limited, open_confirmation, unique_rows
 from tests.support.queueing import fail
 from tests.support.terminal import document, pgbus
 
@@ -35,11 +35,11 @@ pytestmark = pytest.mark.django_db(transaction=True)
 
 
 def text_of(client, url):
-    return ask(client, url).content.decode()
+    return open_confirmation(client, url).content.decode()
 
 
 def summary(client):
-    return ask(client, address("discard_parked", key="a")).context["parked"]
+    return open_confirmation(client, address("discard_parked", key="a")).context["parked"]
 
 
 def days_ago(days):
@@ -81,9 +81,9 @@ def test_jobs_are_described_only_to_users_who_may_view_them(login):
 
 def test_the_query_counts_do_not_grow_with_holders_or_tasks(admin_client):
     def queries(url):
-        ask(admin_client, url)
+        open_confirmation(admin_client, url)
         with CaptureQueriesContext(connection) as captured:
-            ask(admin_client, url)
+            open_confirmation(admin_client, url)
         return len(captured)
 
     counts = []

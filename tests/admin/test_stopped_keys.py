@@ -17,7 +17,7 @@ from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks.masking import MASK
 from tests.admin.key_tasks import TOKEN, secretive
 from tests.observability.mcp.asking import ask
-from tests.support.locks_page import address, limited, shown
+from tests.support.locks_page import address, limited, page_context
 from tests.support.markup import listed_ids
 from tests.support.queueing import claim_one, dead_letter
 from tests.support.running import run_burst
@@ -54,7 +54,7 @@ def halt():
 def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     dead, behind = halt()
 
-    (row,) = shown(admin_client)["stopped"]["rows"]
+    (row,) = page_context(admin_client)["stopped"]["rows"]
     assert (row["key"], row["job"], row["parked"], row["resume_url"]) == ("a", dead, "1", "")
     assert (document("show", behind)["status"], document("show", behind)["blocked_by"]) == ("key halted", [dead])
     assert "halts" in document("show", dead)["reason"]
@@ -88,7 +88,7 @@ def test_a_paused_key_is_explained_and_resumed(admin_client):
     assert [(one["limit"], one["declared_limit"]) for one in document("locks")["concurrency"]] == [(0, 2)]
     assert health_report().status is not Status.STALLED
     assert [count.number for count in stats.stopped_counts()] == [0, 1]
-    (row,) = shown(admin_client)["stopped"]["rows"]
+    (row,) = page_context(admin_client)["stopped"]["rows"]
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert (stored_overrides(), BlockedExecution.objects.count(), Message.objects.count()) == ([], 0, 1)
     assert LogEntry.objects.count() == 1
@@ -104,7 +104,7 @@ def test_an_open_breaker_is_explained_and_resumed(admin_client):
     assert document("show", job.id)["breaker_key"] == key["key"]
     assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
     assert (health_report().status, health_report().parked.number) == (Status.DEGRADED, 1)
-    (row,) = shown(admin_client)["stopped"]["rows"]
+    (row,) = page_context(admin_client)["stopped"]["rows"]
     assert listed_ids(admin_client, row["parked_url"]) == [int(job.id)]
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert (document("locks")["stopped"], LogEntry.objects.count()) == ([], 1)
@@ -138,7 +138,7 @@ def test_both_limits_are_shown_also_for_idle_keys(admin_client):
     assert [(one["limit"], one["declared_limit"]) for one in locks["concurrency"]] == [(7, 2), (3, None)]
     assert [(one["limit"], one["per_seconds"]) for one in locks["rates"]] == [(20, 30)]
     assert "7 (declared: 2)" in pgbus("locks").out
-    (row,) = shown(admin_client)["rates"]["rows"]
+    (row,) = page_context(admin_client)["rates"]["rows"]
     admin_client.post(row["limit_url"], {"post": "yes", "to": "4", "per": "0.5"})
     assert ("rate", "idle", 4, 0.5) in stored_overrides()
 
@@ -162,7 +162,7 @@ def test_a_secret_rate_key_without_a_job_is_masked(admin_client):
     set_rate_limit(f"api-{TOKEN}", 5, per=1)
     assert TOKEN not in json.dumps([admin_client.get(address("changelist")).text, document("locks")])
     set_rate_limit(f"api-{TOKEN}", 0)
-    assert [row["key"] for row in shown(admin_client)["stopped"]["rows"]] == [MASK]
+    assert [row["key"] for row in page_context(admin_client)["stopped"]["rows"]] == [MASK]
     assert TOKEN not in json.dumps([admin_client.get(address("changelist")).text, document("locks")])
 
 
@@ -176,11 +176,11 @@ def test_a_secret_key_stays_masked_when_it_is_idle(admin_client, used):
     else:
         set_concurrency_limit(f"api-{TOKEN}", 0)
 
-    (row,) = shown(admin_client)["stopped"]["rows"]
+    (row,) = page_context(admin_client)["stopped"]["rows"]
     assert row["key"] == (f"api-{MASK}" if used else MASK)
     pages = [admin_client.get(url).text for url in (address("changelist"), row["resume_url"])]
     assert TOKEN not in json.dumps([pages, document("locks"), ask("pgbus_concurrency")])
-    assert shown(admin_client, q=f"api-{TOKEN}")["stopped"]["rows"] == []
+    assert page_context(admin_client, q=f"api-{TOKEN}")["stopped"]["rows"] == []
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert stored_overrides() == []
     assert TOKEN not in str(list(LogEntry.objects.values()))

@@ -14,7 +14,7 @@ from django_pgbus.streams import groups, stats
 from django_pgbus.streams.consumers import consumers
 from tests.admin import consumers as declared  # noqa: F401  (declares ledger/totals and ledger/mail)
 from tests.support.factories import ConsumerGroupFactory
-from tests.support.locks_page import ask, confirm, logged
+from tests.support.locks_page import confirm, logged, open_confirmation
 from tests.support.markup import EVIL, harmless
 from tests.support.stream_rows import GONE_CONSUMER, a_stream, a_timed_stream, age, append, on_log
 from tests.support.unimported import unimported_streams  # noqa: F401
@@ -204,7 +204,7 @@ def test_a_rewind_to_a_local_time_counts_its_entries(admin_client, settings, to,
     settings.TIME_ZONE = "Europe/Berlin"
     group = ConsumerGroupFactory(stream=a_timed_stream(120), cursor__claimed=100)
     path = rewind_url(group, time, to=to)
-    asked = ask(admin_client, path).context
+    asked = open_confirmation(admin_client, path).context
     assert f" {100 - after} entries" in asked["title"]
     assert not asked["stands"]
     confirm(admin_client, path)
@@ -228,7 +228,7 @@ def test_the_position_that_was_counted_is_applied(admin_client, aged):
     group = ConsumerGroupFactory(stream=a_stream(entries=9), cursor__claimed=9)
     age(group.stream, timedelta(hours=2), up_to=4)
     path = rewind_url(group, "1h")
-    form = dict(ask(admin_client, path).context["hidden"], post="yes")
+    form = dict(open_confirmation(admin_client, path).context["hidden"], post="yes")
     age(group.stream, timedelta(hours=2), up_to=aged)
     admin_client.post(path, form)
     assert claimed(group) == 4
@@ -237,13 +237,13 @@ def test_the_position_that_was_counted_is_applied(admin_client, aged):
 @pytest.mark.parametrize("time", ["", "2025-10-26 00:06Z", "2999-01-01"])
 def test_a_time_that_repeats_nothing_is_refused(admin_client, time):
     group = ConsumerGroupFactory(stream=a_timed_stream(9), cursor__claimed=5)
-    assert ask(admin_client, rewind_url(group, time)).context["error"]
+    assert open_confirmation(admin_client, rewind_url(group, time)).context["error"]
 
 
 def test_a_time_in_a_dropped_partition_shows_a_notice(admin_client):
     group = ConsumerGroupFactory(stream=a_timed_stream(30, partition_size=10), cursor__claimed=30)
     on_log(group.stream, "DROP TABLE {log}_p0")
-    asked = ask(admin_client, rewind_url(group, "2025-10-26 00:05Z")).context
+    asked = open_confirmation(admin_client, rewind_url(group, "2025-10-26 00:05Z")).context
     assert "21 entries" in asked["title"]
     assert "position 10" in asked["stands"]
 
@@ -252,7 +252,7 @@ def test_an_old_time_rewinds_a_relay_only_by_force(admin_client):
     handler = f"shop.streams.{groups.RELAY_HANDLER}"
     group = ConsumerGroupFactory(stream=a_timed_stream(9), name="relay", cursor__claimed=9, handler=handler)
     path = rewind_url(group, "2025-10-26 00:05Z")
-    assert ask(admin_client, path).context["needs_force"]
+    assert open_confirmation(admin_client, path).context["needs_force"]
     admin_client.post(path, {"post": "yes", "after": "4"})
     assert (claimed(group), logged()) == (9, [])
     confirm(admin_client, f"{path}&force=yes")

@@ -30,7 +30,7 @@ from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
 from tests.jobs import noop
 from tests.support.constrained import alone, one
 from tests.support.guards import skipping_promotion_check
-from tests.support.queueing import COMMITTED, claim, complete, dead_letter, fail, release, requeue, snooze
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter, fail, requeue, requeue_expired, snooze
 from tests.support.sessions import execute
 from tests.tiers import examples
 
@@ -164,7 +164,7 @@ class Machine(RuleBasedStateMachine):
             "UPDATE pgbus_messages SET leased_until = statement_timestamp() - interval '1 second'"
             " WHERE leased_until IS NOT NULL"
         )
-        release(*ids)
+        requeue_expired(*ids)
         there = self.places()
         for id in [id for id in ids if id not in there]:
             self.end(id, "failed")

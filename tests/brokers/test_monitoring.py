@@ -31,7 +31,7 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
 from tests.support import rows
 from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.stream_rows import a_stream
 
 pytestmark = pytest.mark.django_db

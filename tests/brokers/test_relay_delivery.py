@@ -15,7 +15,7 @@ from django_pgbus.streams import groups, logs
 from django_pgbus.testing import consume_stream
 from tests.brokers.inboxes import receive
 from tests.processes.support.harness import count, execute, started, until, value
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 JOBS = 3
 SHORT_WINDOW = 0.1

@@ -46,7 +46,7 @@ from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import consume_stream
 from tests.processes.support.harness import execute
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.transports import MEMORY_TRANSPORT
 
 SETTINGS = {

@@ -14,7 +14,7 @@ from django_pgbus.models import ConsumerGroup, EntryException, StreamLog
 from django_pgbus.testing import consume_stream
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
 from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, FailedEntryFactory, WorkerFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.rows import now
 from tests.support.stream_rows import a_stream, age
 

@@ -12,7 +12,7 @@ from django_pgbus.queues import wake
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.testing import consume_stream
 from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, EntryExceptionFactory, FailedEntryFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.rows import now
 from tests.support.terminal import Keyboard, document, pgbus
 

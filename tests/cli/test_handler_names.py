@@ -17,7 +17,7 @@ from django_pgbus.streams.declarations import GROUPS
 from django_pgbus.testing import consume_stream
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, DeadLetterFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.terminal import document, listed, pgbus
 
 pytestmark = pytest.mark.django_db

@@ -24,7 +24,7 @@ from tests import jobs
 from tests.events import sample_handlers
 from tests.support import constrained, queueing
 from tests.support.factories import ArchivedFactory, IdleWorkerFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.sessions import execute
 from tests.support.terminal import dead, document, fields, listed, pgbus
 

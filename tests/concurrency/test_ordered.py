@@ -42,7 +42,7 @@ from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, gather, restart, sleep
 from tests.brokers.inbox_tasks import inbox_settings, job, message
 from tests.support.constrained import enqueue, expire_job_and_slot_leases, parked, run, slots, two
-from tests.support.queueing import COMMITTED, claim, complete, dead_letter, release, requeue, state
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter, requeue, requeue_expired, state
 from tests.support.running import run_burst
 from tests.support.sessions import execute
 from tests.support.transports import MEMORY_TRANSPORT
@@ -173,7 +173,9 @@ def test_a_sleeping_workflow_keeps_its_place():
     [
         pytest.param(lambda held: requeue(held), id="shutdown"),
         pytest.param(lambda held: (expire_job_and_slot_leases(held), sweep()), id="silent worker"),
-        pytest.param(lambda held: (expire_job_and_slot_leases(held), release(held.id), sweep()), id="expired lease"),
+        pytest.param(
+            lambda held: (expire_job_and_slot_leases(held), requeue_expired(held.id), sweep()), id="expired lease"
+        ),
         pytest.param(lambda held: slot_operations.release("k", even_running=True), id="operator"),
         pytest.param(lambda held: (requeue(held), slot_operations.release("k")), id="operator, not running"),
     ],

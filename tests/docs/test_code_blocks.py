@@ -13,8 +13,8 @@ from django_pgbus import Stream
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from tests.schedules.rows import no_schedules_in_code
-from tests.support.following import empty_registries
 from tests.support.pages import all_blocks, blocks_of
+from tests.support.ranges import empty_registries
 
 PYTHON = all_blocks("python")
 RUN_PAGES = sorted({block.page for block in PYTHON if block.mark == "run"})

@@ -29,9 +29,9 @@ from django_pgbus.queues import operation_sql
 from django_pgbus.tasks import registry
 from tests.support import constrained
 from tests.support.factories import IdleWorkerFactory
-from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.pages import blocks_of, text_of
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker, run_burst
 from tests.support.scenes import let_pass
 from tests.support.terminal import Keyboard, document, pgbus

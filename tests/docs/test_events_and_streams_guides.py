@@ -22,10 +22,10 @@ from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed,
 from django_pgbus.streams import groups
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.support.consumer_groups import top
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.consumer_groups import as_module_level
 from tests.support.pages import blocks_of
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
 from tests.support.terminal import pgbus
@@ -324,7 +324,7 @@ def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
     moves.append_many([BOB] if is_retry else [BOB, ANN])
     has_begun, may_end = threading.Event(), threading.Event()
 
-    @top
+    @as_module_level
     def slow(entry):
         assert entry.attempt > 1 or not is_retry
         has_begun.set()

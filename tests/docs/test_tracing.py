@@ -24,7 +24,7 @@ from django_pgbus.tasks import tracing
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.observability import traced
 from tests.support.pages import Block, blocks_of, text_of
-from tests.support.sentry import Kept, recording_sentry, sent
+from tests.support.sentry import RecordingTransport, recording_sentry, sent
 from tests.support.sessions import execute as execute_sql
 
 pytestmark = pytest.mark.django_db
@@ -151,7 +151,7 @@ def test_sentry_gets_nothing_sensitive(sentry):
     (error,) = issue["exception"]["values"]
     assert (error["type"], error["value"]) == ("ValueError", "ann has the bad token ********")
     assert error["stacktrace"]["frames"][-1]["function"] == "login"
-    assert traced.SECRET not in json.dumps(Kept.items)
+    assert traced.SECRET not in json.dumps(RecordingTransport.items)
 
 
 def test_tags_of_one_run_do_not_reach_the_next(sentry):

@@ -12,7 +12,7 @@ from django_pgbus.plugins.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
 from tests.schedules.rows import no_schedules_in_code
 from tests.support.factories import ElectionFactory, IdleWorkerFactory
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.sessions import execute
 from tests.support.table_statistics import flush_statistics
 from tests.tiers import by_depth

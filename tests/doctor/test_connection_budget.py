@@ -10,15 +10,15 @@ from django_pgbus.doctor import connection_limits, server_sql
 from django_pgbus.models import Worker
 from django_pgbus.plugins.findings import Grade
 from tests.schedules.rows import no_schedules_in_code
-from tests.support.consumer_groups import _only_these as _only_these
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.factories import IdleWorkerFactory
-from tests.support.following import nothing
+from tests.support.ranges import nothing
 
 pytestmark = pytest.mark.django_db
 
 
 @pytest.fixture(autouse=True)
-def _groups(_only_these):
+def _groups(_only_declared_groups):
     consume("ledger", group="totals, daily")(nothing)
     consume("ledger", group="routed", route_to="mail")(nothing)
     with no_schedules_in_code():

@@ -17,8 +17,8 @@ from django_pgbus.plugins.findings import Grade
 from tests.doctor.support import complaint, complaints
 from tests.doctor.support import healthy as healthy
 from tests.support.factories import NoopMessageFactory, SubscriptionFactory
-from tests.support.following import a_group, a_stream
 from tests.support.privileges import skip_unless_superuser
+from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute
 
 pytestmark = [

@@ -14,8 +14,8 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.postgres.listen import Listener
 from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
-from tests.support.following import a_stream
 from tests.support.privileges import skip_unless_superuser
+from tests.support.ranges import a_stream
 from tests.support.sessions import execute
 
 pytestmark = [

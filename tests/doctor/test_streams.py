@@ -16,7 +16,7 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.streams import groups, stalls, stats
 from tests.doctor.support import findings
 from tests.support.factories import EntryExceptionFactory, IdleWorkerFactory
-from tests.support.following import Claimer, a_group, a_stream, empty_registries, nothing
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries, nothing
 from tests.support.sessions import execute
 
 Look = Callable[..., list[tuple[str, str]]]

@@ -30,7 +30,7 @@ from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of,
 from tests.support.queueing import long_server_uptime, make_due  # noqa: F401
 from tests.support.running import run_burst
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = pytest.mark.django_db
 
@@ -549,10 +549,10 @@ def test_a_missing_idempotent_handler_keeps_no_claim(settings):
 
 @pytest.mark.usefixtures("subscribed")
 def test_handlers_send_event_signals_and_no_task_signals():
-    processed, _1 = heard(signals.event_processed)
-    failed, _2 = heard(signals.event_failed)
-    dead, _3 = heard(signals.task_dead_lettered)
-    attempts, _4 = heard(signals.attempt_failed)
+    processed, _1 = record_signal(signals.event_processed)
+    failed, _2 = record_signal(signals.event_failed)
+    dead, _3 = record_signal(signals.task_dead_lettered)
+    attempts, _4 = record_signal(signals.attempt_failed)
     of_tasks = []
 
     def hear(**kwargs):

@@ -28,7 +28,7 @@ from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, run_all, seen, take  # noqa: F401
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
 
@@ -294,8 +294,8 @@ def test_after_a_handler_has_run_nothing_is_inherited_any_more():
 
 
 def test_an_event_without_handlers_is_signalled_and_counted():
-    unrouted, _keep = heard(signals.event_unrouted)
-    published, _also = heard(signals.event_published)
+    unrouted, _keep = record_signal(signals.event_unrouted)
+    published, _also = record_signal(signals.event_published)
     id = uuid.uuid4()
     assert publish("nobody", event_id=id) == 0
     assert publish_many([("nobody", 1), ("nothing.here", 2), ("nobody", 3)]) == [0, 0, 0]
@@ -328,8 +328,8 @@ def test_a_delayed_event_without_handlers_is_counted_too():
 
 
 def test_the_publisher_learns_the_number_of_copies():
-    published, _keep = heard(signals.event_published)
-    unrouted, _also = heard(signals.event_unrouted)
+    published, _keep = record_signal(signals.event_published)
+    unrouted, _also = record_signal(signals.event_unrouted)
     many_handlers(3, "orders")
     id = uuid.uuid4()
     publish("orders", event_id=id)

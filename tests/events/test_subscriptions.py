@@ -24,7 +24,7 @@ from tests.support.factories import SubscriptionFactory
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.support.running import run_burst
 from tests.support.sessions import sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
 
@@ -127,7 +127,7 @@ def test_a_thousand_handlers_take_three_statements():
 
 def test_declare_defaults_to_the_handlers_that_this_process_has_loaded(monkeypatch):
     monkeypatch.setattr(subscriptions, "handlers", {path: handlers[path] for path in examples.PATHS})
-    told, _keep = heard(signals.subscriptions_declared)
+    told, _keep = record_signal(signals.subscriptions_declared)
     number = declare()
     assert table() == {(path, pattern) for path in examples.PATHS for pattern in handlers[path].patterns}
     assert told == [{"count": number}]
@@ -177,7 +177,7 @@ def test_publishers_see_the_old_patterns_until_the_new_ones_are_there():
 
 
 def test_one_pattern_or_all_of_a_handler_are_removed():
-    told, _keep = heard(signals.subscription_removed)
+    told, _keep = record_signal(signals.subscription_removed)
     declare([a_handler("app.one", "a", "b", "c"), a_handler("app.two", "a")])
     assert unbind("app.one", "b", by="ann") == ["b"]
     assert table() == {("app.one", "a"), ("app.one", "c"), ("app.two", "a")}
@@ -190,7 +190,7 @@ def test_one_pattern_or_all_of_a_handler_are_removed():
 
 
 def test_removing_a_missing_subscription_changes_nothing_and_sends_no_signal():
-    told, _keep = heard(signals.subscription_removed)
+    told, _keep = record_signal(signals.subscription_removed)
     declare([a_handler("app.one", "x")])
     for handler, pattern in (("app.one", "y"), ("app.two", None), ("app.on_", None), ("%", None), ("", "")):
         assert unbind(handler, pattern) == []
@@ -259,7 +259,7 @@ def test_a_worker_whose_subscriptions_cannot_be_written_works_all_the_same(monke
         raise RuntimeError("no")
 
     monkeypatch.setattr("django_pgbus.events.reconciling.reconcile", fails)
-    failed, _keep = heard(signals.loop_failed)
+    failed, _keep = record_signal(signals.loop_failed)
     result = jobs.noop.enqueue()
     assert run_burst() == 0
     result.refresh()
@@ -284,7 +284,7 @@ def three_apps(tmp_path, monkeypatch):
 
 
 def test_an_unimportable_handler_module_is_reported_and_does_not_affect_the_others(three_apps):
-    told, _keep = heard(signals.handlers_not_loaded)
+    told, _keep = record_signal(signals.handlers_not_loaded)
     with modify_settings(INSTALLED_APPS={"prepend": list(reversed(three_apps))}):
         autodiscover()
     assert sorted(call["app"] for call in told) == ["ev_exits", "ev_syntax"]
@@ -293,7 +293,7 @@ def test_an_unimportable_handler_module_is_reported_and_does_not_affect_the_othe
 
 
 def test_an_app_without_handlers_is_no_fault():
-    told, _keep = heard(signals.handlers_not_loaded)
+    told, _keep = record_signal(signals.handlers_not_loaded)
     autodiscover()
     assert told == []
 

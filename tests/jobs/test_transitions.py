@@ -29,12 +29,12 @@ from tests.support.queueing import (
     insert_many,
     long_server_uptime,  # noqa: F401
     make_due,
+    new_job,
     put,
-    release,
     requeue,
+    requeue_expired,
     snooze,
     state,
-    work,
 )
 from tests.support.sessions import execute
 
@@ -55,7 +55,7 @@ def database_now():
 
 
 def test_an_enqueued_job_is_ready():
-    one = insert(work(queue="mail", priority=-7, backend="other"))
+    one = insert(new_job(queue="mail", priority=-7, backend="other"))
     message = Message.objects.get(id=one.id)
     assert (message.queue, message.priority, message.backend) == ("mail", -7, "other")
     assert (message.delivery, message.attempts, message.errors, message.leased_until) == (0, 0, None, None)
@@ -64,14 +64,14 @@ def test_an_enqueued_job_is_ready():
 
 
 def test_a_job_enqueued_for_later_is_delayed():
-    one = insert(work(due=timedelta(minutes=1)))
+    one = insert(new_job(due=timedelta(minutes=1)))
     assert state(one.id) == "delayed"
     assert Delayed.objects.get(id=one.id).reason == "scheduled"
 
 
 def test_bulk_enqueue_returns_ids_in_payload_order():
     payloads = [f'{{"args": [{n}], "kwargs": {{}}}}' for n in range(2001)]
-    sent = insert_many(work(), payloads)
+    sent = insert_many(new_job(), payloads)
     stored = dict(execute("SELECT id, payload::text FROM pgbus_messages"))
     assert [stored[one.id] for one in sent] == payloads
     places = dict(execute("SELECT id, position FROM pgbus_messages"))
@@ -81,13 +81,13 @@ def test_bulk_enqueue_returns_ids_in_payload_order():
 def test_bulk_enqueue_is_all_or_nothing():
     """Also where they are more than one statement takes."""
     with pytest.raises(Exception, match="json"):
-        insert_many(work(), ["{}"] * 1500 + ["broken"])
+        insert_many(new_job(), ["{}"] * 1500 + ["broken"])
     assert not Message.objects.exists()
 
 
 def test_enqueueing_no_jobs_returns_no_ids(django_assert_num_queries):
     with django_assert_num_queries(0):
-        assert insert_many(work(), []) == []
+        assert insert_many(new_job(), []) == []
 
 
 def test_a_payload_is_kept_as_it_was_written():
@@ -148,7 +148,7 @@ def test_a_job_with_an_expired_lease_is_a_suspect_and_keeps_its_delivery_number(
     (id,) = put()
     claim()
     expire_leases(id)
-    assert release(id) == [id]
+    assert requeue_expired(id) == [id]
     message = Message.objects.get(id=id)
     assert (message.suspect, message.delivery, message.leased_until) == (True, 1, None)
 

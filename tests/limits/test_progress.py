@@ -46,10 +46,10 @@ from django_pgbus.streams.consuming import group_runner
 from tests.limits.rated import claim_waiting
 from tests.streams.producing import followed
 from tests.support.constrained import alone, alone_and_one, alone_or_none, claim_and_pick_up, enqueue, keys, one, run
-from tests.support.consumer_groups import follow, top
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.consumer_groups import as_module_level, run_consumer_groups
 from tests.support.mutations import combined_mutations, fails_if, without
 from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, snooze, state
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
 from tests.support.waiting import until
 from tests.tiers import examples
@@ -409,7 +409,7 @@ def looping_group(*, rounds=float("inf"), **options):
     """Return a group whose entries snooze or fail as their payloads say, and its number of calls by position."""
     calls = Counter()
 
-    @top
+    @as_module_level
     def handler(given):
         entries = given if isinstance(given, list) else [given]
         calls.update(entry.position for entry in entries)
@@ -463,5 +463,5 @@ def test_a_burst_goes_on_after_a_pass_that_ends_with_a_full_claim(stream, entrie
     _, calls = looping_group(rounds=3)
     stream.append_many(["snooze"] * (entries + 1))
     calls[entries + 1] = 3  # The last entry succeeds at once, so the cursor is beyond the last retry.
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert set(calls.values()) == {4}

@@ -16,8 +16,8 @@ from rest_framework.test import force_authenticate
 
 from django_pgbus import Stream, live
 from tests.live.reading import Browser
-from tests.support.following import empty_registries
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import empty_registries
 
 pytestmark = COMMITTED
 

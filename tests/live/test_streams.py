@@ -15,8 +15,8 @@ from django_pgbus import ConsumeRefused, InvalidStream, Stream, StreamDoesNotExi
 from django_pgbus.live import hub, positions, sql, streams
 from django_pgbus.streams import sweeps
 from tests.live.reading import Browser
-from tests.support.following import empty_registries
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import empty_registries
 from tests.support.sessions import execute, repeatable_read_session, sessions
 
 pytestmark = COMMITTED

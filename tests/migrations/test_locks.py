@@ -22,7 +22,7 @@ from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import schema_changes
 from tests.migrations.ours import OURS
-from tests.support.following import a_stream, empty_registries
+from tests.support.ranges import a_stream, empty_registries
 from tests.support.sessions import POOLED, execute, sessions
 from tools.pooler.bouncer import Bouncer, is_installed
 

@@ -33,7 +33,7 @@ from django_pgbus.testing import consume_stream, run_enqueued
 from tests.admin.workflow_jobs import races
 from tests.jobs import noop
 from tests.migrations.ours import OURS
-from tests.support.following import a_stream, empty_registries
+from tests.support.ranges import a_stream, empty_registries
 from tests.support.requirements import requiring
 from tests.support.sessions import execute
 from tests.support.transports import MEMORY_TRANSPORT

@@ -28,7 +28,7 @@ from tests.observability import traced
 from tests.observability.spans import spans as spans
 from tests.observability.spans import told
 from tests.support import constrained
-from tests.support.following import a_stream, empty_registries
+from tests.support.ranges import a_stream, empty_registries
 from tests.support.running import run_burst
 from tests.support.sessions import execute
 

@@ -32,8 +32,8 @@ from tests.support.queueing import (
     fail,
     make_due,
     put,
-    release,
     requeue,
+    requeue_expired,
     snooze,
 )
 from tests.support.sessions import Session, execute
@@ -171,7 +171,7 @@ class Machine(RuleBasedStateMachine):
         polled = worker.line.poll(LEVELS, ["a", "b"], LEASE)
         lapsed = set(polled.expired_leases)
         assert lapsed <= {id for id, task in self.tasks.items() if task.lapsed}
-        released = release(*lapsed) if lapsed else []
+        released = requeue_expired(*lapsed) if lapsed else []
         for id in lapsed:
             task = self.tasks[id]
             task.place = "discarded" if task.marked else "ready"

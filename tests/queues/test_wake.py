@@ -22,10 +22,10 @@ from tests.support.queueing import (
     expire_leases,
     insert,
     insert_many,
+    new_job,
     put,
-    release,
     requeue,
-    work,
+    requeue_expired,
 )
 from tests.support.sessions import sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -66,7 +66,7 @@ def test_a_notification_names_queue_priority_and_lowest_position(notes):
 
 @pytest.mark.needs_session("it listens")
 def test_a_payload_need_not_fit_into_a_notification():
-    asked = replace(work(), payload=json.dumps({"args": ["x" * 100_000], "kwargs": {}}))
+    asked = replace(new_job(), payload=json.dumps({"args": ["x" * 100_000], "kwargs": {}}))
     with sessions() as listener:
         listener.sql(f"LISTEN {CHANNEL}")
         insert_many(asked, [asked.payload])
@@ -189,10 +189,10 @@ def test_a_failed_level_registration_is_repeated(notes, monkeypatch):
 
 
 def test_a_delayed_job_registers_its_level_and_notifies_only_if_it_is_due_soon(notes):
-    insert(work(queue="later", due=timedelta(hours=1)))
+    insert(new_job(queue="later", due=timedelta(hours=1)))
     assert LevelRow.objects.get().queue == "later"
     assert notes == []
-    insert(work(queue="soon", due=timedelta(seconds=0.5)))
+    insert(new_job(queue="soon", due=timedelta(seconds=0.5)))
     ((kind, queue, seconds),) = notes
     assert (kind, queue) == ("due", "soon")
     assert 0.4 < seconds <= 0.5
@@ -200,8 +200,8 @@ def test_a_delayed_job_registers_its_level_and_notifies_only_if_it_is_due_soon(n
 
 def test_the_earliest_due_time_of_a_transaction_is_notified_as_of_the_commit(notes, clock):
     with transaction.atomic():
-        insert(work(due=timedelta(seconds=30)))
-        insert(work(due=timedelta(seconds=20)))
+        insert(new_job(due=timedelta(seconds=30)))
+        insert(new_job(due=timedelta(seconds=20)))
         clock.now += 19
     ((kind, _, seconds),) = notes
     assert kind == "due"
@@ -210,7 +210,7 @@ def test_the_earliest_due_time_of_a_transaction_is_notified_as_of_the_commit(not
 
 def test_a_job_that_came_due_before_its_commit_is_notified_at_once(notes, clock):
     with transaction.atomic():
-        insert(work(due=timedelta(seconds=20)))
+        insert(new_job(due=timedelta(seconds=20)))
         clock.now += 100
     assert notes == [["due", "default", 0.0]]
 
@@ -227,7 +227,7 @@ def test_every_requeue_sends_a_notification(way, notes):
         requeue(delivery)
     else:
         expire_leases(id)
-        release(id)
+        requeue_expired(id)
     with sessions() as other:
         ((position,),) = other.sql("SELECT position FROM pgbus_messages")
     assert notes == [["ready", "default", 0, way == "lapse", position]]

@@ -16,7 +16,7 @@ from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import streams
-from tests.support.following import Claimer, a_group, a_stream
+from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.running import a_plan
 from tests.support.sessions import Session, execute, sessions
 from tests.support.waiting import until

@@ -12,7 +12,7 @@ from django_pgbus import InvalidStream, Stream, consume, task
 from django_pgbus.exceptions import InvalidHandler
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stream import streams
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 
 @pytest.fixture(autouse=True)

@@ -13,20 +13,20 @@ from django.db import transaction
 from django_pgbus import Entry, signals
 from django_pgbus.models import RangeLease
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
+    as_module_level,
     cursor,
-    follow,
     numbers,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -39,12 +39,12 @@ def test_a_handler_of_batches_gets_lists_of_at_most_its_size_in_order():
     stream = a_stream(entries=25)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.append(numbers(entries))
 
     a_group(handler, batch_size=10)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == [list(range(1, 11)), list(range(11, 21)), list(range(21, 26))]
     assert stream.lag("totals").entries == 0
     all_done(25)
@@ -54,12 +54,12 @@ def test_a_handler_of_entries_gets_one_after_the_other():
     stream = a_stream(entries=250)
     seen: list[Entry] = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry)
 
     a_group(handler)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert numbers(seen) == list(range(1, 251))
     assert [entry.position for entry in seen] == list(range(1, 251))
     assert {(entry.stream, entry.attempt) for entry in seen} == {("ledger", 1)}
@@ -72,13 +72,13 @@ def test_a_handler_may_be_async(size):
     a_stream(entries=25)
     seen = []
 
-    @top
+    @as_module_level
     async def handler(given):
         await asyncio.sleep(0)
         seen.extend(numbers([given] if size is None else given))
 
     a_group(handler, batch_size=size)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == list(range(1, 26))
     all_done(25)
 
@@ -88,22 +88,22 @@ def test_groups_read_the_same_entries_independently():
     a_stream("other", entries=2)
     seen: dict[str, list[int]] = {"one": [], "two": [], "three": []}
 
-    @top
+    @as_module_level
     def one(entry):
         seen["one"].append(entry.payload["n"])
 
-    @top
+    @as_module_level
     def two(entry):
         seen["two"].append(entry.payload["n"])
 
-    @top
+    @as_module_level
     def three(entry):
         seen["three"].append(entry.payload["n"])
 
     a_group(one, group="one")
     a_group(two, group="two")
     a_group(three, stream="other", group="three")
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == {"one": [1, 2, 3, 4, 5], "two": [1, 2, 3, 4, 5], "three": [1, 2]}
 
 
@@ -111,11 +111,11 @@ def test_only_the_named_groups_are_consumed():
     a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def one(entry):
         seen.append("one")
 
-    @top
+    @as_module_level
     def two(entry):
         seen.append("two")
 
@@ -129,7 +129,7 @@ def test_an_entry_appended_while_a_worker_runs_is_handled_at_once(long_server_up
     stream = a_stream()
     seen: list[tuple[int, float]] = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append((entry.payload["n"], time.monotonic()))
 
@@ -149,12 +149,12 @@ def test_entries_behind_a_gap_wait_only_for_its_transaction():
     stream = a_stream()
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
     a_group(handler)
-    with a_worker(**FOLLOW), sessions(2) as (old, other):
+    with a_worker(**ALL_STREAMS), sessions(2) as (old, other):
         old.open()
         old.do(stream.append, {"n": 1})
         stream.append({"n": 2})
@@ -172,7 +172,7 @@ def test_positions_that_were_rolled_back_are_passed():
     stream = a_stream()
     seen = []
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.extend(numbers(entries))
 
@@ -181,7 +181,7 @@ def test_positions_that_were_rolled_back_are_passed():
         with contextlib.suppress(ZeroDivisionError), transaction.atomic():
             stream.append_many([{"n": n}] * 30)
             assert 1 // (n % 2)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: cursor()[0] == 180)
         until(lambda: not RangeLease.objects.exists())
     assert seen == [1] * 30 + [3] * 30 + [5] * 30
@@ -209,13 +209,13 @@ def test_a_new_group_begins_at_its_declared_start(start, expected):
     execute(f"UPDATE pgbus_stream_{stream.id()} SET appended_at = appended_at - interval '1 day' WHERE position < 3")
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
     a_group(handler, start=datetime.now(UTC) - timedelta(hours=1) if start == "since" else start)
     stream.append({"n": 6})
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == expected
 
 
@@ -223,14 +223,14 @@ def test_a_group_keeps_its_start_when_it_is_declared_again():
     stream = a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
     a_group(handler, start="end")
     stream.append({"n": 4})
     a_group(handler, start="beginning")
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == [4]
 
 
@@ -243,14 +243,14 @@ def test_a_worker_that_is_asked_to_end_finishes_its_entry_and_hands_the_rest_bac
     seen = []
     waits = [True]
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
         while waits and entry.payload["n"] == 3:
             time.sleep(0.01)
 
     a_group(handler, transactional=transactional)
-    with a_worker(**FOLLOW) as worker:
+    with a_worker(**ALL_STREAMS) as worker:
         until(lambda: 3 in seen)
         worker.process._stream_loop.drain()
         waits.clear()
@@ -259,8 +259,8 @@ def test_a_worker_that_is_asked_to_end_finishes_its_entry_and_hands_the_rest_bac
     assert (lease.low, lease.high, lease.reclaims) == (3, 10, -1)
     assert lease.until < datetime.now(UTC)
     assert cursor() == (10, 3)
-    reclaimed, _kept = heard(signals.range_reclaimed)
-    assert follow() == 0
+    reclaimed, _kept = record_signal(signals.range_reclaimed)
+    assert run_consumer_groups() == 0
     assert seen == list(range(1, 11))
     assert reclaimed == [], "it was not lost, but given back"
     all_done(10)
@@ -271,10 +271,10 @@ def test_a_worker_that_has_ended_leaves_no_thread_or_session_behind():
 
     a_stream(entries=3)
 
-    @top
+    @as_module_level
     def handler(entry):
         execute("SELECT 1")
 
     a_group(handler)
-    follow()
+    run_consumer_groups()
     until(lambda: not [thread for thread in threading.enumerate() if thread.name.startswith("pgbus-ledger")])

@@ -17,11 +17,11 @@ from django_pgbus.releases import known
 from django_pgbus.streams import apps, groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
-from tests.support.consumer_groups import FOLLOW, _only_these  # noqa: F401
-from tests.support.following import a_group, a_stream, nothing
+from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups  # noqa: F401
+from tests.support.ranges import a_group, a_stream, nothing
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -36,7 +36,7 @@ def handle(entry):
 @pytest.fixture(autouse=True)
 def _no_loop_fails():
     seen.clear()
-    failures, _receiver = heard(signals.loop_failed)
+    failures, _receiver = record_signal(signals.loop_failed)
     yield
     assert failures == []
 
@@ -81,7 +81,7 @@ def test_unchanged_group_runs_while_its_row_is_locked_and_is_marked_as_run_after
     with sessions() as other:
         other.open()
         other.do(groups.pause, "ledger", "totals")
-        with a_worker(**FOLLOW):
+        with a_worker(**ALL_STREAMS):
             until(lambda: seen == [1, 2])
             assert awaited() == 1
             other.roll_back()
@@ -95,7 +95,7 @@ def test_blocked_declaration_is_repeated_and_holds_up_only_the_end_of_a_burst(st
         other.open()
         other.do(a_group, handle, stream=stream)
         consume(a_stream("sound", entries=1), group="totals")(handle)
-        with a_worker(**FOLLOW, burst=True) as worker:
+        with a_worker(**ALL_STREAMS, burst=True) as worker:
             until(lambda: seen == [1] and tries.call_count > 6)
             other.do(Stream(stream).append, {"n": 2})
             other.commit()

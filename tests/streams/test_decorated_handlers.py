@@ -7,7 +7,7 @@ from functools import wraps
 import pytest
 
 from django_pgbus.testing import consume_stream
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.ranges import a_group, a_stream, empty_registries
 
 pytestmark = pytest.mark.django_db
 

@@ -16,8 +16,15 @@ from django.db import connection, transaction
 
 from django_pgbus import task
 from django_pgbus.testing import consume_stream
-from tests.support.consumer_groups import COMMITTED_WITH_AUTH, FOLLOW, _only_these, effects, failed, follow  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import (  # noqa: F401
+    ALL_STREAMS,
+    COMMITTED_WITH_AUTH,
+    _only_declared_groups,
+    effects,
+    failed,
+    run_consumer_groups,
+)
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import ThreadedWorker, a_plan, run_burst
 from tests.support.waiting import TIMEOUT_SECONDS
 
@@ -52,7 +59,7 @@ async def job_notes_loop():
 
 
 def follow_only_streams():
-    ThreadedWorker(replace(a_plan(burst=True, **FOLLOW), queue_groups=())).join()
+    ThreadedWorker(replace(a_plan(burst=True, **ALL_STREAMS), queue_groups=())).join()
 
 
 @pytest.mark.parametrize("handler", [notes_loop, decorated], ids=["async", "decorated"])
@@ -72,7 +79,7 @@ def test_handlers_use_the_loop_of_the_first_queue_group(queues):
     a_stream(entries=2)
     a_group(notes_loop)
     job_notes_loop.enqueue()
-    run_burst(queues=queues, **FOLLOW)
+    run_burst(queues=queues, **ALL_STREAMS)
     assert seen == [seen[0]] * 3
 
 
@@ -90,7 +97,7 @@ def test_sync_calls_wait_for_no_other_group_or_job():
     a_group(meets)
     a_group(meets, group="other")
     job_meets.enqueue()
-    run_burst(**FOLLOW)
+    run_burst(**ALL_STREAMS)
     assert sorted(seen) == [0, 1, 2]
 
 
@@ -108,7 +115,7 @@ def test_no_coroutine_is_left_unawaited_if_a_tracer_wraps_them(monkeypatch):
     monkeypatch.setattr(asyncio, "create_task", create_traced_task)
     a_stream(entries=2)
     a_group(notes_loop)
-    follow()
+    run_consumer_groups()
     assert {inspect.getcoroutinestate(one) for one in coroutines} == {inspect.CORO_CLOSED}
 
 
@@ -125,7 +132,7 @@ async def exits_in_a_task(entry):
 def test_the_loop_survives_an_exit_in_a_task_of_the_handler():
     a_stream(entries=2)
     a_group(exits_in_a_task, max_attempts=1)
-    follow()
+    run_consumer_groups()
     assert seen == [seen[0]] * 2
     assert [(one.position, one.exception) for one in failed()] == [(1, "builtins.SystemExit")]
 
@@ -144,7 +151,7 @@ async def queries_slowly(entry):
 def test_a_timeout_cancels_the_statement_of_the_handler():
     a_stream(entries=1)
     a_group(queries_slowly, timeout=0.5, max_attempts=1)
-    follow()
+    run_consumer_groups()
     assert (seen, [one.exception for one in failed()]) == ([], ["django_pgbus.exceptions.TaskTimeout"])
 
 

@@ -16,23 +16,23 @@ from django.test import override_settings
 
 from django_pgbus import signals
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
+    as_module_level,
     at_once,
     cursor,
     effects,
     failed,
-    follow,
     numbers,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -48,15 +48,15 @@ def test_an_entry_that_fails_does_not_stop_the_others_and_is_tried_again():
     a_stream(entries=5)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append((entry.payload["n"], entry.attempt))
         if entry.payload["n"] == 2 and entry.attempt < 3:
             raise ValueError("not yet")
 
     a_group(handler, max_attempts=3, backoff=at_once)
-    calls, _kept = heard(signals.entry_failed)
-    assert follow() == 1
+    calls, _kept = record_signal(signals.entry_failed)
+    assert run_consumer_groups() == 1
     assert seen == [(1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (2, 2), (2, 3)]
     assert [call["position"] for call in calls] == [2, 2]
     all_done(5)
@@ -66,14 +66,14 @@ def test_a_batch_that_fails_is_tried_entry_by_entry():
     a_stream(entries=5)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.append(numbers(entries))
         if 3 in numbers(entries):
             raise ValueError("three")
 
     a_group(handler, batch_size=10, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [[1, 2, 3, 4, 5], [1], [2], [3], [4], [5], [3]]
     ((letter,),) = [failed()]
     assert (letter.position, letter.status, letter.attempts) == (3, "dead", 2)
@@ -86,15 +86,15 @@ def test_an_entry_out_of_attempts_is_a_dead_letter_with_a_copy_of_its_payload(at
     stream.append({"n": 1, "text": "Zürich"})
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.attempt)
         raise KeyError("account")
 
     a_group(handler, max_attempts=attempts, backoff=at_once)
-    calls, _kept = heard(signals.entry_dead_lettered)
+    calls, _kept = record_signal(signals.entry_dead_lettered)
     at = stream.read()[0].appended_at
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == list(range(1, attempts + 1))
     ((letter,),) = [failed()]
     assert (letter.status, letter.attempts, letter.exception) == ("dead", attempts, "builtins.KeyError")
@@ -110,13 +110,13 @@ def test_an_entry_out_of_attempts_is_a_dead_letter_with_a_copy_of_its_payload(at
 def test_the_default_number_of_attempts_is_the_setting():
     a_stream(entries=1)
 
-    @top
+    @as_module_level
     def handler(entry):
         raise ValueError
 
     a_group(handler, backoff=at_once)
     with override_settings(PGBUS={"MAX_ATTEMPTS": 3}):
-        follow()
+        run_consumer_groups()
     ((letter,),) = [failed()]
     assert (letter.status, letter.attempts) == ("dead", 3)
 
@@ -125,7 +125,7 @@ def test_the_delay_of_a_custom_backoff_is_used_exactly():
     a_stream(entries=3)
     asked = []
 
-    @top
+    @as_module_level
     def handler(entry):
         raise ValueError(entry.payload["n"])
 
@@ -140,9 +140,9 @@ def test_the_delay_of_a_custom_backoff_is_used_exactly():
                 raise RuntimeError("no idea")
 
     a_group(handler, backoff=backoff)
-    broken, _kept = heard(signals.backoff_broken)
+    broken, _kept = record_signal(signals.backoff_broken)
     with override_settings(PGBUS={"BACKOFF_BASE": 100.0}):
-        follow()
+        run_consumer_groups()
     assert asked == [("1", 1, 1), ("2", 2, 1), ("3", 3, 1)]
     first, second, third = failed()
     now = datetime.now(UTC)
@@ -159,7 +159,7 @@ def test_a_handler_that_ends_its_thread_has_failed_and_others_go_on(ends, size):
     stream = a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def handler(given):
         for entry in [given] if size is None else given:
             if entry.payload["n"] == 2:
@@ -167,7 +167,7 @@ def test_a_handler_that_ends_its_thread_has_failed_and_others_go_on(ends, size):
             seen.append(entry.payload["n"])
 
     a_group(handler, batch_size=size, max_attempts=2, backoff=at_once)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: failed(status="dead"))
         stream.append({"n": 4})
         until(lambda: 4 in seen)
@@ -182,7 +182,7 @@ def test_an_async_handler_that_ends_its_loop_has_failed_and_others_go_on(ends):
     a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     async def handler(entry):
         await asyncio.sleep(0)
         if entry.payload["n"] == 2:
@@ -190,7 +190,7 @@ def test_an_async_handler_that_ends_its_loop_has_failed_and_others_go_on(ends):
         seen.append(entry.payload["n"])
 
     a_group(handler, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [1, 3]
     ((letter,),) = [failed()]
     assert (letter.position, letter.status, letter.attempts) == (2, "dead", 2)
@@ -201,20 +201,20 @@ def test_timeout_ends_an_entry_and_the_others_go_on(is_async):
     a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         deadline = time.monotonic() + 20
         while entry.payload["n"] == 2 and time.monotonic() < deadline:
             time.sleep(0.01)
         seen.append(entry.payload["n"])
 
-    @top
+    @as_module_level
     async def ahandler(entry):
         await asyncio.sleep(20 if entry.payload["n"] == 2 else 0)
         seen.append(entry.payload["n"])
 
     a_group(ahandler if is_async else handler, timeout=0.3, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [1, 3]
     ((letter,),) = [failed()]
     assert (letter.position, letter.attempts, letter.exception) == (2, 2, "django_pgbus.exceptions.TaskTimeout")
@@ -226,12 +226,12 @@ def test_an_unreadable_entry_fails_alone():
     stream.append({"n": 3})
     seen = []
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.append(numbers(entries))
 
     a_group(handler, batch_size=10, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [[1, 3]]
     ((letter,),) = [failed()]
     assert (letter.position, letter.status, letter.exception) == (2, "dead", "django_pgbus.exceptions.InvalidPayload")
@@ -244,14 +244,14 @@ def test_an_unstorable_exception_fails_the_entry_like_any_other(text):
     a_stream(entries=2)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.payload["n"] == 1:
             raise ValueError(text)
         seen.append(entry.payload["n"])
 
     a_group(handler, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [2]
     ((letter,),) = [failed()]
     assert (letter.position, letter.attempts) == (1, 2)
@@ -261,12 +261,12 @@ def test_values_of_sensitive_keys_are_in_no_traceback():
     stream = a_stream()
     stream.append({"n": 1, "card": "4111-1111", "nested": [{"pin": "9876"}]})
 
-    @top
+    @as_module_level
     def handler(entry):
         raise ValueError(f"refused: {entry.payload}")
 
     a_group(handler, max_attempts=2, backoff=at_once, sensitive=("card", "pin"))
-    follow()
+    run_consumer_groups()
     ((letter,),) = [failed()]
     assert "refused" in letter.traceback
     assert "4111" not in letter.traceback
@@ -285,13 +285,13 @@ def test_an_async_handler_under_a_plain_decorator_is_awaited():
         return wrapper
 
     @logged
-    @top
+    @as_module_level
     async def handler(entry):
         ran.append(entry.position)
 
     ran = []
-    a_group(top(handler), max_attempts=1)
-    follow()
+    a_group(as_module_level(handler), max_attempts=1)
+    run_consumer_groups()
     assert (ran, list(failed())) == ([1], [])
 
 
@@ -304,7 +304,7 @@ def test_a_transaction_that_a_handler_leaves_open_does_not_undo_other_entries(le
     """It is rolled back with its connection; the next entry begins as if nothing had been."""
     a_stream(entries=4)
 
-    @top
+    @as_module_level
     def handler(given):
         for entry in [given] if size is None else given:
             n = entry.payload["n"]
@@ -318,7 +318,7 @@ def test_a_transaction_that_a_handler_leaves_open_does_not_undo_other_entries(le
             Group.objects.create(name=str(n))
 
     a_group(handler, batch_size=size, max_attempts=2, backoff=at_once)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     # What was written inside the transaction that nobody ended is gone, as in a request; what came later is there.
     assert effects() == [1, 3, 4]
     all_done(4)
@@ -329,7 +329,7 @@ def test_a_retry_entry_that_leaves_a_transaction_open_is_still_done(leaves):
     a_stream(entries=2)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append((entry.payload["n"], entry.attempt))
         if entry.payload["n"] == 1 and entry.attempt == 1:
@@ -341,7 +341,7 @@ def test_a_retry_entry_that_leaves_a_transaction_open_is_still_done(leaves):
                 transaction.set_autocommit(False)
 
     a_group(handler, max_attempts=3, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert seen == [(1, 1), (2, 1), (1, 2)]
     all_done(2)
 
@@ -349,7 +349,7 @@ def test_a_retry_entry_that_leaves_a_transaction_open_is_still_done(leaves):
 def test_a_connection_that_is_lost_fails_one_entry_and_not_the_rest_of_its_range():
     a_stream(entries=10)
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.payload["n"] == 3 and entry.attempt == 1:
             with contextlib.suppress(Exception):
@@ -357,8 +357,8 @@ def test_a_connection_that_is_lost_fails_one_entry_and_not_the_rest_of_its_range
         Group.objects.create(name=str(entry.payload["n"]))
 
     a_group(handler, max_attempts=2, backoff=at_once)
-    calls, _kept = heard(signals.entry_failed)
-    assert follow() == 1
+    calls, _kept = record_signal(signals.entry_failed)
+    assert run_consumer_groups() == 1
     assert [call["position"] for call in calls] == [3]
     assert effects() == list(range(1, 11))
     all_done(10)

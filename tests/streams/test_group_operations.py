@@ -16,20 +16,20 @@ from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import loop
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
+    as_module_level,
     cursor,
-    follow,
     numbers,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.terminal import pgbus
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
@@ -40,15 +40,15 @@ def test_a_group_that_is_paused_claims_nothing_until_it_is_resumed():
     stream = a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
     a_group(handler)
-    calls, _kept = heard(signals.group_paused)
+    calls, _kept = record_signal(signals.group_paused)
     assert groups.pause("ledger", "totals", by="anna")
     assert not groups.pause("ledger", "totals")
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         stream.append({"n": 4})
         time.sleep(0.4)
         assert seen == []
@@ -76,7 +76,7 @@ def test_a_pause_reaches_a_worker_without_a_poll(pause, monkeypatch):
     has_begun, may_end, was_told = threading.Event(), threading.Event(), threading.Event()
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.position)
         has_begun.set()
@@ -88,7 +88,7 @@ def test_a_pause_reaches_a_worker_without_a_poll(pause, monkeypatch):
     monkeypatch.setattr(loop, "PAUSE_AFTER_CLAIM_SECONDS", 3600.0)
     recall = GroupRunner.recall
     monkeypatch.setattr(GroupRunner, "recall", lambda runner: (recall(runner), was_told.set()))
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: has_begun.is_set() and execute("SELECT FROM pgbus_workers WHERE listening"))
         pause()
         until(was_told.is_set)
@@ -114,19 +114,19 @@ def test_a_group_that_is_rewound_handles_again_what_comes_after():
     a_stream(entries=10)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.append(numbers(entries))
 
     a_group(handler, batch_size=100)
-    assert follow() == 0
-    calls, _kept = heard(signals.group_rewound)
+    assert run_consumer_groups() == 0
+    calls, _kept = record_signal(signals.group_rewound)
     with pytest.raises(ValueError, match="has claimed up to 10"):
         groups.rewind("ledger", "totals", 11)
     assert groups.rewind("ledger", "totals", 10) == 0
     assert groups.rewind("ledger", "totals", 7, by="anna") == 3
     assert [(call["position"], call["positions"], call["by"]) for call in calls] == [(7, 3, "anna")]
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen == [list(range(1, 11)), [8, 9, 10]]
     all_done(10)
 
@@ -136,15 +136,15 @@ def test_a_rewind_while_a_worker_handles_takes_its_range_from_it():
     runs = []
     go_on = []
 
-    @top
+    @as_module_level
     def handler(entries):
         runs.append(numbers(entries))
         while not go_on:
             time.sleep(0.01)
 
     a_group(handler, batch_size=10)
-    lost, _kept = heard(signals.range_lost)
-    with a_worker(**FOLLOW):
+    lost, _kept = record_signal(signals.range_lost)
+    with a_worker(**ALL_STREAMS):
         until(lambda: runs)
         assert groups.rewind("ledger", "totals", 2) == 3
         go_on.append(True)
@@ -160,15 +160,15 @@ def test_a_cursor_of_another_log_is_refused_and_accepted_again_when_it_is_repair
     stream = a_stream(entries=3)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
     a_group(handler)
     Cursor.objects.update(epoch="1/2", anchor=None)
-    refused, _kept = heard(signals.group_refused)
-    accepted, _kept_too = heard(signals.group_accepted)
-    with a_worker(**FOLLOW):
+    refused, _kept = record_signal(signals.group_refused)
+    accepted, _kept_too = record_signal(signals.group_accepted)
+    with a_worker(**ALL_STREAMS):
         until(lambda: refused)
         time.sleep(0.2)
         assert seen == []

@@ -11,9 +11,9 @@ from django_pgbus import StreamDoesNotExist, signals
 from django_pgbus.models import Cursor
 from django_pgbus.streams import groups
 from tests.streams.logs import declared  # noqa: F401
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import run_burst
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
@@ -29,7 +29,7 @@ def test_a_missing_group_cannot_be_paused_or_resumed(change):
     a_stream()
     a_group(group="mail")
     a_group(group="balances")
-    told, _keep = heard(signals.group_paused)
+    told, _keep = record_signal(signals.group_paused)
     known = (
         r"has no group 'post'\. A group is created .* Groups declared in this project: ledger/balances, ledger/mail\.$"
     )
@@ -52,7 +52,7 @@ def test_a_group_that_has_not_halted_is_not_repaired():
     a_group()
     Cursor.objects.update(claimed=2, committed=1, settled_head=3)
     before = Cursor.objects.values().get()
-    told, _keep = heard(signals.cursor_repaired)
+    told, _keep = record_signal(signals.cursor_repaired)
     assert groups.repair("ledger", "totals") == (2, 1)
     assert Cursor.objects.values().get() == before
     assert not told
@@ -74,7 +74,7 @@ def test_a_worker_reports_the_groups_that_it_consumes_and_those_it_cannot_find(c
     a_group(group="mail")
     a_group(group="balances")
     a_group(stream="orders")
-    unknown, _keep = heard(signals.groups_unknown)
+    unknown, _keep = record_signal(signals.groups_unknown)
     with caplog.at_level(logging.INFO, "django_pgbus"):
         run_burst(streams=("ledger/*", "ledger/nonesuch", "legder/*"))
     known = "Declared groups: ledger/balances, ledger/mail, orders/totals."

@@ -18,8 +18,14 @@ from django_pgbus import GiveUp
 from django_pgbus.streams import groups, sweeps
 from tests.streams.logs import age
 from tests.streams.producing import followed
-from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, effects, failed, follow  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import (  # noqa: F401
+    COMMITTED_WITH_AUTH,
+    _only_declared_groups,
+    effects,
+    failed,
+    run_consumer_groups,
+)
+from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
@@ -47,7 +53,7 @@ def test_a_decorator_above_consume_is_called(wrap, monkeypatch):
     a_stream(entries=1)
     inner = a_group(takes).func
     monkeypatch.setitem(globals(), "takes", wrap(lambda entry: seen.append("around") or inner(entry)))
-    follow()
+    run_consumer_groups()
     assert seen == ["around", 1]
 
 
@@ -56,14 +62,14 @@ def test_another_function_of_the_same_name_is_not_called(monkeypatch):
     a_group(takes)
     monkeypatch.setattr(activates, "__qualname__", "takes")
     monkeypatch.setitem(globals(), "takes", activates)
-    follow()
+    run_consumer_groups()
     assert seen == [1]
 
 
 def test_a_wrapper_that_was_given_to_consume_stays():
     a_stream(entries=1)
     a_group(wraps(takes)(lambda entry: seen.append("around") or takes(entry)))
-    follow()
+    run_consumer_groups()
     assert seen == ["around", 1]
 
 
@@ -74,7 +80,7 @@ def uses_the_cache(entry):
 def test_calls_share_their_connection_to_a_cache():
     a_stream(entries=2)
     a_group(uses_the_cache)
-    follow()
+    run_consumer_groups()
     assert seen[0] is seen[1]
 
 
@@ -92,7 +98,7 @@ async def aactivates(entry):
 def test_state_activated_by_one_call_does_not_reach_the_next(handler):
     a_stream(entries=2)
     a_group(handler)
-    follow()
+    run_consumer_groups()
     assert seen == [(None, timezone.get_default_timezone_name())] * 2
 
 
@@ -103,7 +109,7 @@ def leaves_a_hook(entry):
 def test_a_hook_that_fails_spares_those_of_the_other_entries():
     a_stream(entries=3)
     a_group(leaves_a_hook, transactional=True)
-    follow()
+    run_consumer_groups()
     assert (seen, failed()) == ([2, 3], [])
 
 
@@ -116,7 +122,7 @@ def points_nowhere(entry):
 def test_a_constraint_that_is_checked_at_the_commit_fails_its_own_entry():
     a_stream(entries=3)
     a_group(points_nowhere, transactional=True, max_attempts=1)
-    follow()
+    run_consumer_groups()
     assert effects() == [1, 3]
     assert [(one.position, one.exception) for one in failed()] == [(2, "django.db.utils.IntegrityError")]
 
@@ -159,7 +165,7 @@ def fails_twice(entry):
 def rewound_past_what_is_kept(**options):
     stream = a_stream(entries=25, partition_size=10, retention=86400)
     a_group(fails_twice, max_attempts=1, **options)
-    follow()
+    run_consumer_groups()
     groups.roll_forward()
     sweeps.make_partitions_ahead()
     age(stream, 2 * 86400)
@@ -175,7 +181,7 @@ def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
 def test_an_entry_redriven_after_a_rewind_holds_back_its_key_in_a_lower_range():
     rewound_past_what_is_kept(key=lambda entry: "a")
     execute("UPDATE pgbus_stream_exceptions SET status = 'running', until = now() + interval '1 h'")
-    follow()
+    run_consumer_groups()
     assert [(one.position, one.attempts) for one in failed(status="ready")] == [(n, 0) for n in range(20, 26)]
 
 
@@ -187,5 +193,5 @@ def gives_up(entry):
 def test_give_up_dead_letters_an_entry_at_once():
     a_stream(entries=1)
     a_group(gives_up, max_attempts=3, backoff=lambda exception, entry: 0)
-    follow()
+    run_consumer_groups()
     assert (seen, [entry.exception for entry in failed(status="dead")]) == ([1], ["django_pgbus.exceptions.GiveUp"])

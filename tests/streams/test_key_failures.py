@@ -24,8 +24,8 @@ from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS
 from django_pgbus.testing import consume_stream
 from tests.support import rows
-from tests.support.consumer_groups import _only_these, failed, follow  # noqa: F401
-from tests.support.following import Claimer, a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups, failed, run_consumer_groups  # noqa: F401
+from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import execute
 
 pytestmark = [
@@ -68,7 +68,7 @@ def let_pass(time):
 @pytest.fixture(params=["worker", "helper"])
 def run(request):
     """Handle the stream as a process does that has just started."""
-    return follow if request.param == "worker" else lambda: consume_stream("ledger", raise_failures=False)
+    return run_consumer_groups if request.param == "worker" else lambda: consume_stream("ledger", raise_failures=False)
 
 
 def test_entries_without_a_valid_key_wait_for_each_other_and_for_no_other_entry(run):
@@ -231,16 +231,16 @@ def test_entries_behind_a_range_with_the_shared_key_keep_that_key_and_the_report
 def test_removing_the_key_ends_the_report():
     a_stream().append(NEW)
     a_group(key=old_field)
-    follow()
+    run_consumer_groups()
     deploy(None)
-    follow()
+    run_consumer_groups()
     assert not reports()
     assert Cursor.objects.get().key_failed_at is None
 
 
 def abandoned_range(reclaims=0):
     claimer = Claimer()
-    claimer.look()
+    claimer.probe()
     claimer.claim()
     RangeLease.objects.update(until=rows.now() - timedelta(seconds=1), reclaims=reclaims)
     return claimer.group
@@ -278,7 +278,7 @@ def test_a_healthy_group_sends_no_statement_about_failures():
 def test_status_the_doctor_the_admin_and_mcp_name_the_group_and_the_error_but_no_secret(admin_client):
     a_stream().append({"card": "secret-4242"})
     a_group(fails, key=lambda entry: float(entry.payload["card"]), sensitive=["card"], backoff=in_an_hour)
-    follow()
+    run_consumer_groups()
     (state,) = stats.named("ledger").groups
     overview = admin_client.get("/admin/pgbus/")
     (alarm,) = [one for one in overview.context["warnings"] if one["code"] == "failing_key_function"]

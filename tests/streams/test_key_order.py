@@ -8,23 +8,23 @@ from django.contrib.auth.models import Group
 from django_pgbus import signals
 from django_pgbus.models import RangeLease
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
+    as_module_level,
     at_once,
     by_account,
     cursor,
     failed,
-    follow,
     numbers,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -37,7 +37,7 @@ def test_entries_of_a_key_are_done_in_order_also_where_one_fails(size, transacti
     stream.append_many([{"n": n, "account": n % 4} for n in range(40)])
     runs: dict[int, int] = {}
 
-    @top
+    @as_module_level
     def handler(given):
         entries = [given] if size is None else given
         if len(entries) == 1:
@@ -58,7 +58,7 @@ def test_entries_of_a_key_are_done_in_order_also_where_one_fails(size, transacti
         max_attempts=5,
         backoff=at_once,
     )
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(
             lambda: (
                 Group.objects.count() == 40 and cursor()[0] == 40 and not failed() and not RangeLease.objects.exists()
@@ -76,14 +76,14 @@ def test_a_dead_letter_lets_the_others_of_its_key_pass():
     stream.append_many([{"n": n, "account": "a"} for n in range(6)])
     done = []
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.payload["n"] == 1:
             raise ValueError
         done.append(entry.payload["n"])
 
     a_group(handler, key=by_account, max_attempts=2, backoff=at_once)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: len(done) == 5 and not failed(status="ready") and not failed(status="running"))
     assert done == [0, 2, 3, 4, 5]
     ((letter,),) = [failed()]
@@ -95,14 +95,14 @@ def test_an_entry_that_waits_for_its_key_blocks_no_other_key():
     stream.append_many([{"n": n, "account": "ab"[n % 2]} for n in range(6)])
     done = []
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.payload["n"] == 0:
             raise ValueError
         done.append(entry.payload["n"])
 
     a_group(handler, key=by_account, backoff=lambda exception, entry: 3600)
-    follow()
+    run_consumer_groups()
     assert done == [1, 3, 5]
     assert [(waits.position, waits.attempts, waits.key) for waits in failed()] == [
         (1, 1, "a"),
@@ -118,7 +118,7 @@ def test_an_entry_whose_key_function_fails_waits_for_no_other(value):
     stream.append_many([{"n": n} for n in range(4)])
     done = []
 
-    @top
+    @as_module_level
     def handler(entry):
         done.append(entry.payload["n"])
 
@@ -140,8 +140,8 @@ def test_an_entry_whose_key_function_fails_waits_for_no_other(value):
         return "a"
 
     a_group(handler, key=key)
-    broken, _kept = heard(signals.key_broken)
-    assert follow() == 0
+    broken, _kept = record_signal(signals.key_broken)
+    assert run_consumer_groups() == 0
     assert sorted(done) == [0, 1, 2, 3]
     if value not in {"list", "null", "surrogate"}:
         assert [call["position"] for call in broken] == [2]
@@ -152,10 +152,10 @@ def test_a_key_is_none_or_the_string_of_the_returned_value():
     stream = a_stream()
     stream.append_many([{"n": 0, "account": 7}, {"n": 1, "account": "7"}, {"n": 2, "account": None}])
 
-    @top
+    @as_module_level
     def handler(entry):
         raise ValueError
 
     a_group(handler, key=by_account, backoff=lambda exception, entry: 3600)
-    follow()
+    run_consumer_groups()
     assert [(waits.key, waits.attempts) for waits in failed()] == [("7", 1), ("7", 0), (None, 1)]

@@ -11,8 +11,8 @@ from django_pgbus.doctor import streams as doctor
 from django_pgbus.streams import apps, layout, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.producing import append, log_of
-from tests.support.following import a_stream, empty_registries
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED

@@ -14,7 +14,7 @@ from django_pgbus.streams import appending, logs, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import declared, made, numbers, payloads, tables  # noqa: F401
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
@@ -29,7 +29,7 @@ def without(log, *which):
 
 
 def test_a_sweep_makes_the_partition_of_the_head_and_the_next_two():
-    told, _keep = heard(signals.partitions_made)
+    told, _keep = record_signal(signals.partitions_made)
     log, other = made(partition_size=10), made("other")
     assert sweeps.make_partitions_ahead() == 0
     for n in range(25):

@@ -18,7 +18,7 @@ from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
 from tests.support.factories import EntryExceptionFactory, StreamLogFactory
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
@@ -38,7 +38,7 @@ def filled(how_many=35, **options):
 
 
 def test_partitions_past_retention_are_dropped_but_never_that_of_the_head():
-    told, _keep = heard(signals.partitions_dropped)
+    told, _keep = record_signal(signals.partitions_dropped)
     log = filled()
     assert sweeps.drop_old_partitions() == 3
     assert payloads(log) == list(range(30, 36))

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.streams import groups, logs, partitions, sweeps
 from tests.streams.logs import age, declared, group, made, payloads  # noqa: F401
-from tests.support.following import a_group, empty_registries
+from tests.support.ranges import a_group, empty_registries
 from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]

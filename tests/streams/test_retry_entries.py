@@ -17,22 +17,22 @@ from django_pgbus.streams.consuming import claiming, group_runner
 from django_pgbus.streams.consuming import loop as loop_streams
 from django_pgbus.streams.consuming.results import ResultWriter
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
+    as_module_level,
     at_once,
     by_account,
     cursor,
     failed,
-    follow,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import Claimer, a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -45,7 +45,7 @@ def a_dead_letter(**options: Any) -> EntryException:
     """Return the dead letter of the first of two entries; the handler fails while `broken` holds."""
     a_stream(entries=2)
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append((entry.payload["n"], entry.attempt))
         if entry.payload["n"] == 1 and broken:
@@ -54,7 +54,7 @@ def a_dead_letter(**options: Any) -> EntryException:
     seen: list[Any] = []
     broken = [True]
     a_group(handler, max_attempts=2, backoff=at_once, **options)
-    follow()
+    run_consumer_groups()
     (letter,) = failed()
     assert letter.status == "dead"
     handler.seen, handler.broken = seen, broken
@@ -65,17 +65,17 @@ def a_dead_letter(**options: Any) -> EntryException:
 
 def test_a_dead_letter_that_is_redriven_has_all_its_attempts_again():
     letter = a_dead_letter()
-    calls, _kept = heard(signals.entries_redriven)
+    calls, _kept = record_signal(signals.entries_redriven)
     assert retry_entries.redrive([letter.id, 4711], by="anna") == 1
     assert calls == [{"count": 1, "by": "anna"}]
     assert retry_entries.redrive([letter.id]) == 0, "it is no dead letter now"
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert letter.handler.seen == [(1, 1), (1, 2)]
     (again,) = failed()
     assert (again.status, again.attempts) == ("dead", 2)
     letter.handler.broken.clear()
     assert retry_entries.redrive([again.id]) == 1
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     all_done(2)
 
 
@@ -84,18 +84,18 @@ def test_a_dead_letter_is_redriven_from_its_copy_where_the_log_has_dropped_its_e
     letter.handler.broken.clear()
     execute(f"DELETE FROM pgbus_stream_{groups.find('ledger', 'totals').stream}")
     assert retry_entries.redrive([letter.id]) == 1
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert letter.handler.seen == [(1, 1)]
     assert not failed()
 
 
 def test_a_discarded_entry_is_finished():
     letter = a_dead_letter()
-    calls, _kept = heard(signals.entries_discarded)
+    calls, _kept = record_signal(signals.entries_discarded)
     assert retry_entries.discard([letter.id], by="anna") == 1
     assert retry_entries.discard([letter.id]) == 0
     assert calls == [{"count": 1, "by": "anna"}]
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert letter.handler.seen == []
     all_done(2)
 
@@ -103,13 +103,13 @@ def test_a_discarded_entry_is_finished():
 def test_an_entry_that_waits_for_its_next_attempt_can_be_discarded():
     a_stream(entries=2)
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.payload["n"] == 1:
             raise ValueError
 
     a_group(handler, backoff=lambda exception, entry: 3600)
-    follow()
+    run_consumer_groups()
     assert cursor() == (2, 0)
     (waits,) = failed()
     assert retry_entries.discard([waits.id]) == 1
@@ -120,15 +120,15 @@ def test_an_entry_that_waits_for_its_next_attempt_can_be_discarded():
 def test_an_entry_missing_from_the_log_is_a_dead_letter_with_that_reason():
     stream = a_stream(entries=1)
 
-    @top
+    @as_module_level
     def handler(entry):
         raise ValueError
 
     a_group(handler, backoff=lambda exception, entry: 3600)
-    follow()
+    run_consumer_groups()
     execute(f"DELETE FROM pgbus_stream_{stream.id()}")
     execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")
-    follow()
+    run_consumer_groups()
     (letter,) = failed()
     assert letter.status == "dead"
     assert "deleted manually or by retention" in letter.traceback
@@ -139,7 +139,7 @@ def test_only_a_run_that_has_begun_counts_as_an_attempt():
     a_stream(entries=20)
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         if entry.attempt == 1 and len(seen) < 20:
             seen.append(entry.payload["n"])
@@ -147,7 +147,7 @@ def test_only_a_run_that_has_begun_counts_as_an_attempt():
         seen.append((entry.payload["n"], entry.attempt))
 
     a_group(handler, max_attempts=2, backoff=lambda exception, entry: 3600)
-    follow()
+    run_consumer_groups()
     group = groups.find("ledger", "totals")
     for _ in range(5):
         execute(
@@ -156,7 +156,7 @@ def test_only_a_run_that_has_begun_counts_as_an_attempt():
         )
         assert len(retry_entries.claim(group, limit=20, token=uuid.uuid4(), lease=30.0)) == 20
     execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 second'")
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert seen[20:] == [(n, 2) for n in range(1, 21)]
     all_done(20)
 
@@ -183,7 +183,7 @@ def failing_at_first(times: int, **options: Any) -> list[int]:
     """Have a group whose first runs fail, and return a list of what it has done."""
     done, runs = [], itertools.count()
 
-    @top
+    @as_module_level
     def handler(entry):
         if next(runs) < times:
             raise ValueError
@@ -197,7 +197,7 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
     a_stream().append_many([{"n": n, "account": "a"} for n in range(30)])
     done = failing_at_first(1, key=by_account)
     searched_for = after_a_find_the_search_rests(monkeypatch, 3600)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: len(done) == 30)
     assert (done, searched_for) == (list(range(30)), [1])
 
@@ -215,7 +215,7 @@ def test_a_search_that_reached_its_limit_is_resumed_and_not_restarted(monkeypatc
         return found
 
     monkeypatch.setattr(retry_entries, "claim", searched)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: len(done) == entries)
     assert began_at == [0, group_runner.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM]
 
@@ -232,7 +232,7 @@ def test_a_finished_range_triggers_a_search_before_a_burst_ends(monkeypatch):
         self._next_look = 0.0
 
     monkeypatch.setattr(ResultWriter, "write", after_a_slow_search_in_vain)
-    follow()
+    run_consumer_groups()
     assert done == [1]
 
 
@@ -240,7 +240,7 @@ def test_a_burst_does_not_end_while_the_search_backs_off(monkeypatch):
     a_stream(entries=1)
     done = failing_at_first(2)
     after_a_find_the_search_rests(monkeypatch, 1.0)
-    follow()
+    run_consumer_groups()
     assert done == [1]
 
 
@@ -262,7 +262,7 @@ def test_an_expired_range_does_not_wait_for_all_retry_entries():
     a_stream().append_many([{"n": n} for n in range(201)])
     seen = []
 
-    @top
+    @as_module_level
     def handler(entry):
         seen.append(entry.payload["n"])
 
@@ -275,7 +275,7 @@ def test_an_expired_range_does_not_wait_for_all_retry_entries():
         "INSERT INTO pgbus_stream_exceptions (group_id, position) SELECT %s, generate_series(1, 200)", [gone.group.id]
     )
     execute("UPDATE pgbus_stream_leases SET until = now() - interval '1 hour'")
-    follow()
+    run_consumer_groups()
     assert seen.index(200) < 100
 
 

@@ -13,19 +13,19 @@ from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.queues import wake
 from tests.support.consumer_groups import (
+    ALL_STREAMS,
     COMMITTED_WITH_AUTH,
-    FOLLOW,
     all_done,
     at_once,
     cursor,
     numbers,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -63,7 +63,7 @@ def test_route_to_a_queue_stores_one_message_for_each_entry_and_runs_it_as_a_job
         seen.append(entry)
 
     routed(handler, route_to="mail")
-    assert run_burst("@mail", **FOLLOW) == 0
+    assert run_burst("@mail", **ALL_STREAMS) == 0
     until(lambda: len(seen) == 5)
     assert sorted(numbers(seen)) == [1, 2, 3, 4, 5]
     assert {(entry.stream, entry.attempt) for entry in seen} == {("ledger", 1)}
@@ -81,7 +81,7 @@ def routed(handler: Any, **options: Any) -> None:
 def test_route_to_a_function_chooses_the_queue_and_none_skips():
     a_stream(entries=6)
     routed(nobody, route_to=lambda entry: [None, "mail", "@print"][entry.payload["n"] % 3])
-    with a_worker("nowhere", **FOLLOW):
+    with a_worker("nowhere", **ALL_STREAMS):
         until(lambda: cursor()[0] == 6)
     assert sorted(Message.objects.values_list("queue", flat=True)) == ["@mail", "@mail", "@print", "@print"]
     found = {json.loads(message.payload)["position"]: message.queue for message in Message.objects.all()}
@@ -110,8 +110,8 @@ def test_an_entry_whose_route_function_fails_goes_to_a_fallback_queue(how):
         return "mail"
 
     routed(nobody, route_to=route)
-    broken, _kept = heard(signals.route_broken)
-    with a_worker("nowhere", **FOLLOW):
+    broken, _kept = record_signal(signals.route_broken)
+    with a_worker("nowhere", **ALL_STREAMS):
         until(lambda: cursor()[0] == 2)
     assert sorted(Message.objects.values_list("queue", flat=True)) == ["@mail", "@unrouted"]
     assert [call["position"] for call in broken] == [1]
@@ -125,7 +125,7 @@ def test_a_routed_entry_retries_and_dead_letters_like_a_job_with_secrets_masked(
         raise ValueError(f"refused {entry.payload}")
 
     routed(handler, route_to="mail", max_attempts=2, backoff=at_once, sensitive=("card",))
-    assert run_burst("@mail", **FOLLOW) == 1
+    assert run_burst("@mail", **ALL_STREAMS) == 1
     (letter,) = DeadLetter.objects.all()
     assert letter.attempts == 2
     assert "refused" in str(letter.errors)
@@ -135,7 +135,7 @@ def test_a_routed_entry_retries_and_dead_letters_like_a_job_with_secrets_masked(
 def test_entries_above_a_gap_are_routed_at_once_and_only_once():
     stream = a_stream()
     routed(nobody, route_to="mail")
-    with a_worker("nowhere", **FOLLOW), sessions() as old:
+    with a_worker("nowhere", **ALL_STREAMS), sessions() as old:
         old.open()
         old.do(stream.append, {"n": 1})
         stream.append({"n": 2})

@@ -8,10 +8,10 @@ from django_pgbus import signals
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.testing import consume_stream
 from tests.streams.producing import followed
-from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, at_once, follow  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_declared_groups, at_once, run_consumer_groups  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
@@ -26,7 +26,7 @@ def inline():
 
 
 @pytest.mark.parametrize("transactional", [False, True])
-@pytest.mark.parametrize("run", [follow, inline])
+@pytest.mark.parametrize("run", [run_consumer_groups, inline])
 def test_each_failed_attempt_is_signalled_once(run, transactional):
     sent = []
 
@@ -46,15 +46,15 @@ def test_each_failed_attempt_is_signalled_once(run, transactional):
 
 
 def test_a_single_retry_is_not_signalled_as_a_range():
-    ranges, _receiver = heard(signals.range_handled)
+    ranges, _receiver = record_signal(signals.range_handled)
     a_stream(entries=1)
     a_group(fails, max_attempts=3, backoff=at_once)
-    follow()
+    run_consumer_groups()
     assert [(one["entries"], one["failed"]) for one in ranges] == [(0, 1)]
 
 
 def test_a_retry_is_signalled_before_the_next_call_which_may_end_the_process():
-    dead, _receiver = heard(signals.entry_dead_lettered)
+    dead, _receiver = record_signal(signals.entry_dead_lettered)
     a_stream(entries=1)
     with followed(a_group(fails, max_attempts=2, backoff=3600)) as worker:
         worker.until_handled(1)

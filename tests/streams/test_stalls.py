@@ -26,7 +26,7 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.stalls import StallCause, find_stalls
 from tests.support import rows
-from tests.support.consumer_groups import FOLLOW, _only_these, follow, top  # noqa: F401
+from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups, as_module_level, run_consumer_groups  # noqa: F401
 from tests.support.factories import (
     ConsumerGroupFactory,
     EntryExceptionFactory,
@@ -34,7 +34,7 @@ from tests.support.factories import (
     RangeLeaseFactory,
     WorkerFactory,
 )
-from tests.support.following import a_group
+from tests.support.ranges import a_group
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.stream_rows import a_stream, age, append, skip
@@ -111,7 +111,7 @@ def test_a_group_without_a_worker_is_reported_after_five_minutes():
     assert cause() is None
     let_pass(timedelta(minutes=5))
     assert cause() is StallCause.NO_WORKER
-    follow()
+    run_consumer_groups()
     let_pass()
     assert cause() is None
 
@@ -157,7 +157,7 @@ def test_a_group_is_reported_if_another_module_than_its_handlers_declares_it(uni
     Release.objects.all().delete()
     unimported_streams.write_text(
         "from django_pgbus import consume\n"
-        "from tests.support.following import nothing\n"
+        "from tests.support.ranges import nothing\n"
         "consume('ledger', group='totals')(nothing)"
     )
     let_pass()
@@ -198,7 +198,7 @@ def test_one_page_judges_a_group_once(django_assert_num_queries):
         (stall,) = stats.alarms().stalled
         with django_assert_num_queries(0):
             assert find_stalls([group.id]) == {group.id: stall}
-    follow()
+    run_consumer_groups()
     assert find_stalls([group.id]) == {}
 
 
@@ -298,11 +298,11 @@ def test_a_hanging_call_is_reported_until_a_call_ends(kind):
     async def wait_async(entry):
         await asyncio.to_thread(wait, entry)
 
-    handler = top(wait_async if kind == "async" else wait)
+    handler = as_module_level(wait_async if kind == "async" else wait)
     group = declared(handler, claimed=5 if kind == "retries" else 0, transactional=kind == "transactional")
     for position in range(1, group.cursor.claimed + 1):
         FailedEntryFactory(group=group, position=position, due_at=rows.now())
-    with a_worker(**FOLLOW, beat=0.05):
+    with a_worker(**ALL_STREAMS, beat=0.05):
         try:
             until(started.is_set)
             let_pass()
@@ -481,9 +481,9 @@ def test_the_wait_before_the_first_failure_does_not_count(transactional):
     def fail_until(attempts):
         while EntryException.objects.get().attempts < attempts:
             EntryException.objects.update(due_at=rows.now())
-            follow()
+            run_consumer_groups()
 
-    group = advancing_group(top(fail), max_attempts=1000, transactional=transactional)
+    group = advancing_group(as_module_level(fail), max_attempts=1000, transactional=transactional)
     EntryExceptionFactory(group=group, position=1, created_at=rows.now() - HOUR)
     fail_until(6)
     assert cause() is None

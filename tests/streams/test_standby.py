@@ -15,10 +15,10 @@ from django_pgbus import Snooze
 from django_pgbus.plugins import stepping_back
 from django_pgbus.streams.consuming import standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
-from tests.support.consumer_groups import _only_these, failed, top  # noqa: F401
+from tests.support.consumer_groups import _only_declared_groups, as_module_level, failed  # noqa: F401
 from tests.support.factories import WorkerFactory
-from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 
@@ -113,7 +113,7 @@ def test_an_open_append_does_not_count_against_the_process_that_has_the_group(st
         assert cursor()[0] == 1
 
 
-@top
+@as_module_level
 def fails_once(entry):
     assert entry.attempt > 1
 
@@ -198,7 +198,7 @@ def test_the_failures_of_a_past_outage_count_as_one():
 
 
 def test_a_snooze_is_no_failure(stream):
-    @top
+    @as_module_level
     def snoozes(entry):
         raise Snooze(3600)
 
@@ -263,7 +263,7 @@ def test_a_process_joins_a_group_that_two_others_work_on(stream):
 def test_a_busy_process_claims_ahead_only_in_a_backlog(stream):
     may_end = threading.Event()
 
-    @top
+    @as_module_level
     def slow(entries):
         may_end.wait()
 

@@ -8,7 +8,7 @@ from django_pgbus.models import EntryException
 from django_pgbus.postgres import values
 from django_pgbus.streams.consuming.keys import keys_of
 from django_pgbus.testing import consume_stream
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db

@@ -23,7 +23,7 @@ from django_pgbus.streams.apps import after_migrate
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import declared, group, made, numbers, payloads, tables  # noqa: F401
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
@@ -101,7 +101,7 @@ def test_an_entry_for_a_test_is_made_by_hand_and_shows_no_payload():
 
 
 def test_ensure_makes_row_log_and_partitions_once():
-    told, _keep = heard(signals.stream_created)
+    told, _keep = record_signal(signals.stream_created)
     ledger = Stream("ledger", retention=60, partition_size=50)
     assert ledger.ensure() is True
     assert ledger.ensure() is False
@@ -497,7 +497,7 @@ def test_a_failed_notification_does_not_fail_the_append(monkeypatch):
 
     monkeypatch.setattr("django_pgbus.queues.wake.notify", fails)
     monkeypatch.setattr("django_pgbus.queues.wake._sent.coalescer", Coalescer())
-    told, _keep = heard(signals.wake_failed)
+    told, _keep = record_signal(signals.wake_failed)
     ledger = made()
     assert ledger.append(1) == 1
     assert len(told) == 1

@@ -11,19 +11,19 @@ from django_pgbus.streams import groups
 from tests.support.consumer_groups import (
     COMMITTED_WITH_AUTH,
     all_done,
+    as_module_level,
     at_once,
     cursor,
     effects,
     failed,
-    follow,
     numbers,
-    top,
+    run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_these as _only_these
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 
 pytestmark = COMMITTED_WITH_AUTH
 
@@ -33,14 +33,14 @@ def test_each_call_of_a_transactional_handler_is_one_transaction(size):
     a_stream(entries=10)
     ids = set()
 
-    @top
+    @as_module_level
     def handler(given):
         ids.add(execute("SELECT pg_current_xact_id()::text")[0][0])
         for entry in [given] if size is None else given:
             Group.objects.create(name=str(entry.payload["n"]))
 
     a_group(handler, batch_size=size, transactional=True)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert effects() == list(range(1, 11))
     all_done(10)
     assert len(ids) == {None: 10, 1: 10, 4: 3, 100: 1}[size]
@@ -52,7 +52,7 @@ def test_a_failing_transactional_entry_rolls_back_only_its_own_effects(size, how
     a_stream(entries=6)
     runs = []
 
-    @top
+    @as_module_level
     def handler(given):
         entries = [given] if size is None else given
         runs.append(numbers(entries))
@@ -68,7 +68,7 @@ def test_a_failing_transactional_entry_rolls_back_only_its_own_effects(size, how
                         raise ValueError
 
     a_group(handler, batch_size=size, transactional=True, max_attempts=3, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert effects() == [1, 2, 3, 4, 5, 6]
     all_done(6)
     if size is not None:
@@ -78,7 +78,7 @@ def test_a_failing_transactional_entry_rolls_back_only_its_own_effects(size, how
 def test_a_dead_letter_of_a_transactional_handler_has_no_effect():
     a_stream(entries=3)
 
-    @top
+    @as_module_level
     def handler(entries):
         for entry in entries:
             Group.objects.create(name=str(entry.payload["n"]))
@@ -86,7 +86,7 @@ def test_a_dead_letter_of_a_transactional_handler_has_no_effect():
             raise ValueError
 
     a_group(handler, batch_size=10, transactional=True, max_attempts=2, backoff=at_once)
-    assert follow() == 1
+    assert run_consumer_groups() == 1
     assert effects() == [1, 3]
     ((letter,),) = [failed()]
     assert (letter.position, letter.status, letter.attempts) == (2, "dead", 2)
@@ -96,7 +96,7 @@ def test_a_transactional_handler_that_has_lost_its_lease_writes_nothing():
     a_stream(entries=3)
     runs = []
 
-    @top
+    @as_module_level
     def handler(entries):
         runs.append(numbers(entries))
         for entry in entries:
@@ -106,8 +106,8 @@ def test_a_transactional_handler_that_has_lost_its_lease_writes_nothing():
                 other.do(groups.rewind, "ledger", "totals", 0)
 
     a_group(handler, batch_size=10, transactional=True)
-    lost, _kept = heard(signals.range_lost)
-    follow()
+    lost, _kept = record_signal(signals.range_lost)
+    run_consumer_groups()
     assert len(runs) == 2
     assert effects() == [1, 2, 3]
     assert [(call["low"], call["high"]) for call in lost] == [(0, 3)]
@@ -118,7 +118,7 @@ def test_a_connection_that_is_lost_in_a_transaction_costs_no_attempt():
     a_stream(entries=3)
     attempts = []
 
-    @top
+    @as_module_level
     def handler(entries):
         attempts.append([entry.attempt for entry in entries])
         for entry in entries:
@@ -127,7 +127,7 @@ def test_a_connection_that_is_lost_in_a_transaction_costs_no_attempt():
             execute("SELECT pg_terminate_backend(pg_backend_pid())")
 
     a_group(handler, batch_size=10, transactional=True, max_attempts=1)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert attempts == [[1, 1, 1]] * 2
     assert effects() == [1, 2, 3]
     all_done(3)
@@ -138,7 +138,7 @@ def test_a_transaction_aborted_by_a_conflict_reruns_without_an_attempt(state):
     a_stream(entries=3)
     runs = []
 
-    @top
+    @as_module_level
     def handler(entries):
         runs.append([entry.attempt for entry in entries])
         for entry in entries:
@@ -147,7 +147,7 @@ def test_a_transaction_aborted_by_a_conflict_reruns_without_an_attempt(state):
             execute(f"DO $$ BEGIN RAISE EXCEPTION SQLSTATE '{state}'; END $$")
 
     a_group(handler, batch_size=10, transactional=True, max_attempts=1)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert runs == [[1, 1, 1]] * 3
     assert effects() == [1, 2, 3]
 
@@ -156,7 +156,7 @@ def test_a_transaction_aborted_by_a_conflict_reruns_without_an_attempt(state):
 def test_a_transactional_handler_that_leaves_a_transaction_open_has_its_effects_once_or_fails(size):
     a_stream(entries=3)
 
-    @top
+    @as_module_level
     def handler(given):
         for entry in [given] if size is None else given:
             if entry.payload["n"] == 2:
@@ -164,7 +164,7 @@ def test_a_transactional_handler_that_leaves_a_transaction_open_has_its_effects_
             Group.objects.create(name=str(entry.payload["n"]))
 
     a_group(handler, batch_size=size, transactional=True, max_attempts=2, backoff=at_once)
-    follow()
+    run_consumer_groups()
     dead = [letter.position for letter in failed()]
     assert sorted(effects() + dead) == [1, 2, 3]
     assert cursor() == (3, 3)

@@ -7,8 +7,8 @@ import pytest
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consuming import claiming, leases, loop
 from tests.streams.producing import append, cursor, followed
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 

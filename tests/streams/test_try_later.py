@@ -21,9 +21,19 @@ from django_pgbus.streams import groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.testing import consume_stream
 from tests.streams.backoffs import HOUR, heard, pass_the_wait, stored
-from tests.support.consumer_groups import FOLLOW, _only_these, all_done, at_once, effects, failed, follow, numbers, top  # noqa: F401
+from tests.support.consumer_groups import (  # noqa: F401
+    ALL_STREAMS,
+    _only_declared_groups,
+    all_done,
+    as_module_level,
+    at_once,
+    effects,
+    failed,
+    numbers,
+    run_consumer_groups,
+)
 from tests.support.factories import WorkerFactory
-from tests.support.following import a_group, a_stream
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -39,7 +49,7 @@ class Service:
     def __init__(self, *down: int, **options) -> None:
         self.down, self.calls, self.attempts = set(down), [], set()
 
-        @top
+        @as_module_level
         def handler(given):
             entries = given if isinstance(given, list) else [given]
             self.calls.append(numbers(entries))
@@ -64,13 +74,13 @@ def test_a_batch_goes_back_whole_and_the_order_holds(options):
     with heard(signals.group_backoff_started) as started, heard(signals.range_reclaimed) as reclaimed:
         for _ in range(4):  # more tries than the reclaims after which a range is split
             pass_the_wait()
-            assert follow() == 0
+            assert run_consumer_groups() == 0
         assert service.calls == [[1, 2]] * 4
         assert (failed(), effects()) == ([], [])
         assert (stored().backoff_reason, stored().backoff_tries) == ("The service is down.", 4)
         service.recover()
         with heard(signals.group_backoff_ended) as ended:
-            assert follow() == 0
+            assert run_consumer_groups() == 0
     assert service.calls == [[1, 2], [3, 4], [5, 6], [7, 8]]
     assert (len(started), len(ended), reclaimed, service.attempts) == (1, 1, [], {1})
     assert (stored().backoff_since, stored().backoff_tries, stored().backoff_reason) == (None, 0, "")
@@ -80,11 +90,11 @@ def test_a_batch_goes_back_whole_and_the_order_holds(options):
 def test_finished_entries_stay_finished_and_a_new_worker_waits_too():
     a_stream(entries=4)
     service = Service(3)
-    follow()
-    follow()
+    run_consumer_groups()
+    run_consumer_groups()
     assert service.calls == [[1], [2], [3]]
     service.recover()
-    follow()
+    run_consumer_groups()
     assert service.calls == [[3], [4]]
     all_done(4)
 
@@ -92,10 +102,10 @@ def test_finished_entries_stay_finished_and_a_new_worker_waits_too():
 def test_only_the_refused_call_of_a_transactional_handler_is_rolled_back():
     a_stream(entries=3)
     service = Service(2, transactional=True)
-    follow()
+    run_consumer_groups()
     assert (service.calls, effects()) == ([[1], [2]], [1])
     service.recover()
-    follow()
+    run_consumer_groups()
     assert effects() == [1, 2, 3]
 
 
@@ -103,7 +113,7 @@ def test_a_running_worker_continues_by_itself():
     stream = a_stream(entries=6)
     calls = []
 
-    @top
+    @as_module_level
     async def handler(entries):
         calls.append(numbers(entries))
 
@@ -115,7 +125,7 @@ def test_a_running_worker_continues_by_itself():
             sends.create_task(send())
 
     a_group(handler, batch_size=2, max_attempts=1)
-    with a_worker(**{**FOLLOW, "poll": 60}):
+    with a_worker(**{**ALL_STREAMS, "poll": 60}):
         until(lambda: len(calls) == 6 and stored().backoff_since is None)
     assert calls == [[1, 2]] * 4 + [[3, 4], [5, 6]]
     assert stream.lag("totals").entries == 0
@@ -125,7 +135,7 @@ def test_entries_are_handed_back_at_shutdown(monkeypatch):
     a_stream(entries=2)
     running, stopped = threading.Event(), threading.Event()
 
-    @top
+    @as_module_level
     def handler(entries):
         running.set()
         assert stopped.wait(TIMEOUT_SECONDS)
@@ -134,7 +144,7 @@ def test_entries_are_handed_back_at_shutdown(monkeypatch):
     a_group(handler, batch_size=2)
     stop = GroupRunner.stop
     monkeypatch.setattr(GroupRunner, "stop", lambda runner: (stop(runner), stopped.set()))
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         assert running.wait(TIMEOUT_SECONDS)
     assert list(RangeLease.objects.values_list("low", "high", "reclaims")) == [(0, 2, -1)]
     assert stored().backoff_tries == 1
@@ -145,7 +155,7 @@ def test_try_later_ends_the_search_for_a_failing_entry(transactional):
     a_stream(entries=4)
     calls = []
 
-    @top
+    @as_module_level
     def handler(entries):
         calls.append(numbers(entries))
         if len(entries) > 1:
@@ -154,7 +164,7 @@ def test_try_later_ends_the_search_for_a_failing_entry(transactional):
             raise TryLater(delay=HOUR)
 
     a_group(handler, batch_size=4, max_attempts=1, transactional=transactional)
-    assert follow() == 0
+    assert run_consumer_groups() == 0
     assert (calls, failed()) == ([[1, 2, 3, 4], [1], [2]], [])
     assert RangeLease.objects.get().low == 1
 
@@ -165,7 +175,7 @@ def test_a_retry_entry_keeps_its_attempts_and_its_error(transactional):
     errors = [ValueError(), TryLater(delay=HOUR), TryLater(delay=HOUR)]
     attempts = []
 
-    @top
+    @as_module_level
     def handler(entry):
         attempts.append(entry.attempt)
         if errors:
@@ -173,10 +183,10 @@ def test_a_retry_entry_keeps_its_attempts_and_its_error(transactional):
 
     a_group(handler, max_attempts=2, backoff=at_once, transactional=transactional)
     for _ in range(2):
-        follow()
+        run_consumer_groups()
         assert [(one.status, one.attempts, one.exception) for one in failed()] == [("ready", 1, "builtins.ValueError")]
         pass_the_wait()
-    follow()
+    run_consumer_groups()
     assert attempts == [1, 2, 2, 2]
     assert stored().backoff_since is None
     all_done(1)
@@ -189,12 +199,12 @@ def test_the_backlog_of_a_key_is_handed_back(transactional):
     service = Service(2, key=lambda entry: "a", transactional=transactional)
     execute("UPDATE pgbus_stream_cursors SET claimed = 3")
     EntryException.objects.bulk_create(EntryException(group=stored(), position=n, key="a") for n in (1, 2, 3))
-    follow()
+    run_consumer_groups()
     assert [(one.position, one.status, one.attempts, one.suspect) for one in failed()] == [
         (n, "ready", 0, False) for n in left
     ]
     service.recover()
-    follow()
+    run_consumer_groups()
     assert service.calls == [[n] for n in left]
     all_done(3)
 
@@ -203,7 +213,7 @@ def test_a_backoff_ends_when_no_entry_is_left():
     a_stream()
     Service()
     execute("UPDATE pgbus_stream_groups SET backoff_since = now(), backoff_until = now()")
-    follow()
+    run_consumer_groups()
     assert stored().backoff_since is None
 
 
@@ -233,7 +243,7 @@ def test_consume_stream_stops_at_try_later_and_can_skip_the_wait():
 def test_the_reason_is_masked_and_bounded():
     a_stream().append({"token": "s3cr3t-value"})
 
-    @top
+    @as_module_level
     def handler(entry):
         raise TryLater(f"nats://me:hunter2@host\x00\n refused {entry.payload['token']} \ud800" + "x" * 5000)
 

@@ -20,7 +20,7 @@ from tests.support.factories import (
     FailedEntryFactory,
     RangeLeaseFactory,
 )
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.stream_rows import a_stream, append, on_log, skip
 from tests.support.terminal import document, pgbus
 

@@ -1,4 +1,4 @@
-"""An execute wrapper that comments every query, as query taggers do."""
+"""An execute wrapper that stands for a query tagger, such as sqlcommenter: it adds comments to every query."""
 
 import re
 from itertools import count

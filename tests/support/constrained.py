@@ -1,4 +1,4 @@
-"""Unique and concurrency-limited tasks, with helpers that move their jobs through the lifecycle without a worker."""
+"""Unique and concurrency-limited tasks, with helpers that claim and inspect their jobs without a worker."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def unique_within(key: str, limit: str) -> None: ...
 @ensures_uniqueness(key=_key)
 @limits_concurrency(to=1, key=lambda key: "shared")
 @task
-def unique_in_line(key: str) -> None: ...
+def unique_with_shared_limit(key: str) -> None: ...
 
 
 @ensures_uniqueness(key=_key, strategy="while_executing")

@@ -11,17 +11,17 @@ from django_pgbus import Entry
 from django_pgbus.execution import runnable
 from django_pgbus.models import Cursor, EntryException, RangeLease
 from django_pgbus.streams import logs
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 from tests.support.running import run_burst
 
 COMMITTED_WITH_AUTH = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
 ]
-FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
+ALL_STREAMS: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
 
 
 @pytest.fixture(autouse=True)
-def _only_these():
+def _only_declared_groups():
     with empty_registries():
         logs.forget()
         runnable.forget()
@@ -30,12 +30,13 @@ def _only_these():
         logs.forget()
 
 
-def follow() -> int | None:
-    """Let a worker follow everything until it has caught up."""
-    return run_burst(**FOLLOW)
+def run_consumer_groups() -> int | None:
+    """Run a worker until all consumer groups have caught up, and return its exit code."""
+    return run_burst(**ALL_STREAMS)
 
 
 def at_once(exception: BaseException, entry: Entry) -> float:
+    """A `backoff` function that retries without a delay."""
     return 0.0
 
 
@@ -43,7 +44,7 @@ def by_account(entry: Entry) -> Any:
     return entry.payload["account"]
 
 
-def top(function: Any) -> Any:
+def as_module_level(function: Any) -> Any:
     """Return a function as if it stood at the top level of its module."""
     function.__qualname__ = function.__name__
     return function
@@ -63,11 +64,12 @@ def cursor() -> tuple[int, int]:
 
 
 def all_done(upto: int) -> None:
-    """Nothing is open, and the cursor stands at the end."""
+    """Assert that the cursor is at `upto`, and that no range or retry entry is left."""
     assert cursor() == (upto, upto)
     assert not RangeLease.objects.exists()
     assert not failed()
 
 
 def effects() -> list[int]:
+    """Return the numbers that handlers have stored. Rows of the auth app's `Group` stand for a project's own data."""
     return sorted(int(name) for name in Group.objects.values_list("name", flat=True))

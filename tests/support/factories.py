@@ -68,7 +68,7 @@ def histogram(seconds: float, count: int) -> list[int]:
 
 
 class JobFactory(DjangoModelFactory):
-    """The columns that all job tables share. Pass `**rows.event()` for an event delivery."""
+    """The columns that all job tables share. Pass `**rows.event()` for a copy of an event."""
 
     class Meta:
         abstract = True
@@ -336,7 +336,7 @@ class WorkflowWaitFactory(DjangoModelFactory):
 
 
 class ScheduleFactory(DjangoModelFactory):
-    """An hourly schedule whose next slot passed `late` seconds ago."""
+    """An hourly schedule whose next slot was due `late` seconds ago."""
 
     class Meta:
         model = models.Schedule
@@ -453,7 +453,7 @@ class SubscriptionFactory(DjangoModelFactory):
 
 
 class ProcessedEventFactory(DjangoModelFactory):
-    """A pending idempotency claim with a live lease. Without a `holder`, the job that took the claim is gone."""
+    """A pending event claim with a live lease. Without a `holder`, the job that took the claim is gone."""
 
     class Meta:
         model = models.ProcessedEvent

@@ -25,7 +25,7 @@ LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_h
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
-    """Replace a lifecycle function in the module that defines it and in every lifecycle module that imports it."""
+    """Replace a function in each of `LIFECYCLE_MODULES` that defines or imports it."""
     modules = [module for module in LIFECYCLE_MODULES if hasattr(module, name)]
     assert modules, f"no lifecycle module has {name}"
     for module in modules:

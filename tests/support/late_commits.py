@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.queues import claimer as line_module
+from django_pgbus.queues import claimer as claimer_module
 from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS
 from tests.support.queueing import DEFAULT, claim
 
 
 class Clock:
-    """The monotonic clock of the line, turned on by hand."""
+    """Stands for the `time` module in `queues/claimer.py`. Its time passes only when the test advances it."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -18,23 +18,23 @@ class Clock:
     def monotonic(self) -> float:
         return self.now
 
-    def pass_(self, seconds: float) -> None:
+    def advance(self, seconds: float) -> None:
         self.now += seconds
 
 
 @pytest.fixture
 def clock(monkeypatch):
     clock = Clock()
-    monkeypatch.setattr(line_module, "time", clock)
+    monkeypatch.setattr(claimer_module, "time", clock)
     return clock
 
 
-def passed_over(line, clock, claimed_above=1):
+def claim_until_floor_passes(claimer, clock, claimed_above=1):
     """Claim what is there, and go on claiming until the floor has passed it."""
-    claimed = claim(line)
+    claimed = claim(claimer)
     assert len(claimed) == claimed_above
     for _ in range(3):
-        clock.pass_(2 * FLOOR_DELAY_SECONDS)
-        assert claim(line) == []
-    assert line.floors[DEFAULT].floor == max(delivery.position for delivery in claimed)
+        clock.advance(2 * FLOOR_DELAY_SECONDS)
+        assert claim(claimer) == []
+    assert claimer.floors[DEFAULT].floor == max(delivery.position for delivery in claimed)
     return claimed

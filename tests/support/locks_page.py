@@ -11,41 +11,41 @@ from django.urls import reverse
 PAGE = "admin:pgbus_semaphore_changelist"
 
 
-def shown(client: Client, **query: Any) -> Any:
+def page_context(client: Client, **query: Any) -> Any:
     response = client.get(reverse(PAGE, query=query))
     assert response.status_code == 200
     return response.context
 
 
 def limited(client: Client, **query: Any) -> dict[str, dict[str, Any]]:
-    return {row["key"]: row for row in shown(client, **query)["limited"]["rows"]}
+    return {row["key"]: row for row in page_context(client, **query)["limited"]["rows"]}
 
 
 def unique_rows(client: Client, **query: Any) -> dict[str, dict[str, Any]]:
-    return {row["key"]: row for row in shown(client, **query)["unique"]["rows"]}
+    return {row["key"]: row for row in page_context(client, **query)["unique"]["rows"]}
 
 
 def address(decision: str, **query: Any) -> str:
     return reverse(f"admin:pgbus_semaphore_{decision}", query=query)
 
 
-def ask(client: Client, url: str) -> Any:
+def open_confirmation(client: Client, url: str) -> Any:
     response = client.get(url)
     assert response.status_code == 200
     return response
 
 
 def confirm(client: Client, url: str) -> Any:
-    """Post what the confirmation holds, as a browser would."""
-    return answer(client, url, ask(client, url))
+    """Open an action's confirmation page and submit its form, as a browser would."""
+    return post_confirmation(client, url, open_confirmation(client, url))
 
 
-def answer(client: Client, url: str, asked: Any) -> Any:
-    hidden = dict(asked.context["hidden"]) if "hidden" in asked.context else {}
+def post_confirmation(client: Client, url: str, confirmation: Any) -> Any:
+    hidden = dict(confirmation.context["hidden"]) if "hidden" in confirmation.context else {}
     return client.post(url, {**hidden, "post": "yes"}, follow=True)
 
 
-def told(response: Any) -> list[str]:
+def message_texts(response: Any) -> list[str]:
     return [str(message) for message in response.context["messages"]]
 
 
@@ -56,5 +56,5 @@ def logged() -> list[tuple[str, str, str]]:
     ]
 
 
-def levels(response: Any) -> list[str]:
+def message_levels(response: Any) -> list[str]:
     return [message.level_tag for message in response.context["messages"]]

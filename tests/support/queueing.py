@@ -1,4 +1,4 @@
-"""Helpers that enqueue, claim and settle jobs by calling the lifecycle functions directly, without a worker."""
+"""Helpers that enqueue, claim and settle jobs by calling the functions of `jobs/` directly, without a worker."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
                     monkeypatch.setattr(module, name, replace(statement, sql=statement.sql.replace(UP_SINCE, since)))
 
 
-def work(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
+def new_job(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
     return NewJob(task="tests.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more)
 
 
@@ -69,14 +69,14 @@ def insert(job: NewJob) -> Any:
 
 def put(number: int = 1, **more: Any) -> list[int]:
     """Enqueue `number` jobs and return their ids."""
-    asked = work(**more)
-    return [one.id for one in insert_many(asked, [asked.payload] * number)]
+    job = new_job(**more)
+    return [one.id for one in insert_many(job, [job.payload] * number)]
 
 
 def claim(
-    line: Claimer | None = None, limit: int = 100, levels: Iterable[Level] = (DEFAULT, SUSPECTS), worker: Any = None
+    claimer: Claimer | None = None, limit: int = 100, levels: Iterable[Level] = (DEFAULT, SUSPECTS), worker: Any = None
 ) -> list[Delivery]:
-    return job_claim.claim(line or Claimer(), list(levels), limit, worker or uuid.uuid4(), LEASE)
+    return job_claim.claim(claimer or Claimer(), list(levels), limit, worker or uuid.uuid4(), LEASE)
 
 
 def claim_one(**more: Any) -> Delivery:
@@ -136,7 +136,7 @@ def expire_leases(*ids: int) -> None:
     )
 
 
-def release(*ids: int) -> list[int]:
+def requeue_expired(*ids: int) -> list[int]:
     return recover.requeue_expired(ids, LEASE)
 
 

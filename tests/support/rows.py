@@ -58,7 +58,7 @@ def callbacks(task: str = TASK, queue: str = "default", **more: Any) -> str:
 
 
 def event(payload: Any = None, headers: Any = None, **fields: Any) -> dict[str, Any]:
-    """Return the field values that make a job row an event delivery."""
+    """Return the field values that make a job's row a copy of an event."""
     body = {"payload": {"order_id": 17} if payload is None else payload, "headers": headers or {}}
     of_event = {"queue": "@events", "task": HANDLER, "topic": "orders.created", "event_id": uuid.uuid4()}
     return {**of_event, "payload": json.dumps(body), **fields}

@@ -1,4 +1,4 @@
-"""Running a worker inside the test's process."""
+"""Run a worker inside the test's process."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:
 
 
 class ThreadedWorker:
-    """Runs a `WorkerProcess` in a thread of the test's process."""
+    """Stands for a worker process without a supervisor: it runs a `WorkerProcess` in a thread of the test's process."""
 
     def __init__(self, plan: ProcessPlan) -> None:
         self.asked = ShutdownRequests()

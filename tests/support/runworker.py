@@ -10,7 +10,7 @@ RUN_WORKER = "django_pgbus.management.commands.runworker"
 
 @pytest.fixture
 def planned(monkeypatch):
-    """Return what `runworker` with the given options would do."""
+    """Return a function that calls `runworker`, and returns the plan that the command would have given its supervisor."""
     plans = []
     monkeypatch.setattr(f"{RUN_WORKER}.work", lambda plan: plans.append(plan) or 0)
     monkeypatch.setattr(f"{RUN_WORKER}.log_to_stderr", lambda level: None)

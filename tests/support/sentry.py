@@ -11,8 +11,8 @@ from sentry_sdk.envelope import Envelope
 from sentry_sdk.transport import Transport
 
 
-class Kept(Transport):
-    """What would be sent, as (type, body)."""
+class RecordingTransport(Transport):
+    """Stands for the connection to Sentry's server, and keeps each item as (type, body)."""
 
     items: list[tuple[str, Any]] = []
 
@@ -23,10 +23,10 @@ class Kept(Transport):
 @contextmanager
 def recording_sentry(**options) -> Iterator[None]:
     """Run a Sentry client whose items `sent()` returns."""
-    Kept.items = []
+    RecordingTransport.items = []
     # The other integrations would patch Django and threading for the remaining tests.
     only = {"default_integrations": False, "auto_enabling_integrations": False}
-    sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=Kept, **options, **only)
+    sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=RecordingTransport, **options, **only)
     try:
         yield
     finally:
@@ -36,4 +36,4 @@ def recording_sentry(**options) -> Iterator[None]:
 
 def sent(kind: str) -> list[Any]:
     sentry_sdk.flush()
-    return [body for type, body in Kept.items if type == kind]
+    return [body for type, body in RecordingTransport.items if type == kind]

@@ -27,34 +27,34 @@ def retry(delivery, delay=0.0, error=ERROR):
     return Rescheduled(delivery=delivery, delay=delay, reason="retry", error=error, ran_for=0.1, ended=time.monotonic())
 
 
-def death(delivery):
+def dead_lettered(delivery):
     return DeadLettered(delivery=delivery, reason="exhausted", error=ERROR, ran_for=0.1, ended=time.monotonic())
 
 
-def back(delivery):
+def requeued(delivery):
     return Requeued(delivery=delivery, ran_for=0.1)
 
 
 @pytest.fixture
 def superseded():
-    told = []
+    deliveries = []
 
     def note(delivery, **kwargs):
-        told.append(delivery)
+        deliveries.append(delivery)
 
     signals.task_superseded.connect(note)
-    yield told
+    yield deliveries
     signals.task_superseded.disconnect(note)
 
 
 @pytest.fixture
 def completer():
-    """A completer stepped by hand in a session of its own."""
+    """Yield a completer without a thread. The test runs each of its steps, in a separate session."""
     with sessions() as session:
         session.do(connections.close_all)
         held = HeldDeliveries()
         completer = Completer(held, Reporter(None, held), lambda: None)
-        completer.stop()  # It collects nothing any more: each step writes what is there.
+        completer.stop()  # A stopping completer writes its outcomes at once, without waiting for more.
 
         def settle(*outcomes):
             held.add([outcome.delivery for outcome in outcomes])
@@ -62,7 +62,7 @@ def completer():
                 completer.put(outcome)
             return session.do(completer.step)
 
-        completer.settle, completer.step_there = settle, lambda: session.do(completer.step)
+        completer.settle, completer.step_in_session = settle, lambda: session.do(completer.step)
 
         def counted():
             completer._counter.flush_requested = True

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 
-def heard(signal):
-    """Return a list to which the signal's arguments are added, and what has to be kept for that."""
+def record_signal(signal):
+    """Return a list that collects the signal's arguments, and the receiver. Keep it, since signals hold weak references."""
     calls = []
 
-    def hear(*, sender, signal, **kwargs):
+    def receiver(*, sender, signal, **kwargs):
         calls.append(kwargs)
 
-    signal.connect(hear)
-    return calls, hear
+    signal.connect(receiver)
+    return calls, receiver

@@ -18,12 +18,14 @@ class Ran(NamedTuple):
 
 
 class Screen(io.StringIO):
+    """Stands for the output of a terminal, as opposed to a pipe."""
+
     def isatty(self):
         return True
 
 
 class Keyboard(Screen):
-    """A terminal that answers a question, after calling `meanwhile`."""
+    """Stands for a user who types `answer` at a prompt. `meanwhile` runs between the question and the answer."""
 
     def __init__(self, answer, meanwhile=lambda: None):
         super().__init__(answer)

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ from tests.support.queueing import (
     holding,
     long_server_uptime,  # noqa: F401
     put,
-    release,
+    requeue_expired,
 )
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
@@ -167,7 +167,7 @@ class TestAttempts:
         (id,) = put()
         first = claim_one()
         expire_leases(id)
-        release(id)
+        requeue_expired(id)
         report(first, 9)
         assert not StoredProgress.objects.exists()
         second = claim_one()

@@ -10,7 +10,7 @@ from django.db import connection
 
 from django_pgbus import Stream, consume, publish
 from django_pgbus.models import QueueState
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 seen: list[Any] = []
 broken: set[int] = set()  # the numbers of entries that fail

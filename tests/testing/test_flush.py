@@ -11,7 +11,7 @@ from django.core.management.sql import emit_post_migrate_signal
 from django_pgbus import apps
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import StreamLog, Subscription
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 pytestmark = pytest.mark.django_db
 

@@ -18,7 +18,7 @@ from django_pgbus import apps
 from django_pgbus.models import ConsumerGroup, Schedule, Subscription
 from django_pgbus.testing import consume_stream
 from django_pgbus.worker import sql, under_test
-from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db

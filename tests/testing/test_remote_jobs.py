@@ -15,7 +15,7 @@ from django_pgbus.brokers.transports import get_transport, reset_transports
 from django_pgbus.brokers.transports.memory import MemoryTransport
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.models import DeadLetter
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 pytestmark = pytest.mark.django_db
 

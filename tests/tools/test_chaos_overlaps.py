@@ -101,6 +101,6 @@ def test_a_run_is_superseded_only_when_its_expired_lease_is_released(released, t
     execute(run_tables.BEGAN, [first, ONE, 1, None, None, "a"])
     queueing.expire_leases(first)
     if released:
-        assert queueing.release(first) == [first]
+        assert queueing.requeue_expired(first) == [first]
     execute(run_tables.BEGAN, [second, ONE, 1, None, None, "a"])
     assert len(overlaps.read(execute).together()) == together

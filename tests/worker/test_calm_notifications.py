@@ -66,7 +66,7 @@ def test_the_notification_of_a_job_that_is_already_claimed_costs_no_claim(start,
     w = start()
     put()
     w.step()
-    w.loop.on_notifications([Calm(["ready", "default", 0, False, w.shelf.buffer[0].position])])
+    w.loop.on_notifications([Calm(["ready", "default", 0, False, w.group.buffer[0].position])])
     run_for_a_while(w, clock)
     assert w.claims == [1]
 
@@ -82,7 +82,7 @@ def test_a_late_commit_below_the_floor_is_claimed(start, clock):
             floor.floor = floor.reached_position()
         slow.commit()
     w.step()
-    assert w.shelf.buffer[-1].id == late
+    assert w.group.buffer[-1].id == late
 
 
 def test_a_job_that_was_locked_for_a_moment_is_claimed_without_a_poll(start, clock):
@@ -111,9 +111,9 @@ def test_jobs_that_did_not_fit_are_claimed_when_there_is_capacity(start, size):
     w = start(size=size)
     put(3)
     w.step()
-    w.shelf.size = 10
+    w.group.size = 10
     w.step()
-    assert w.shelf.buffered == 3
+    assert w.group.buffered == 3
 
 
 def test_a_claim_that_failed_is_repeated(start, monkeypatch):
@@ -135,7 +135,7 @@ def test_every_job_of_a_burst_is_claimed_without_a_poll(start):
     for number in range(1, 2 * wake.BURST_JOBS):
         put()
         w.step()
-        assert w.shelf.buffered == number
+        assert w.group.buffered == number
 
 
 @pytest.mark.needs_session("it listens itself", listen="none")

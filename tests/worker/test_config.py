@@ -26,9 +26,9 @@ def test_queue_groups_are_declared_with_their_threads():
 
 
 def test_a_queue_group_serves_names_prefixes_and_all():
-    (capsule,) = parse_queues("mail_*, default", threads=1)
+    (group,) = parse_queues("mail_*, default", threads=1)
 
-    assert [q for q in ("mail_", "mail_in", "mail", "default", "defaults") if capsule.serves(q)] == [
+    assert [q for q in ("mail_", "mail_in", "mail", "default", "defaults") if group.serves(q)] == [
         "mail_",
         "mail_in",
         "default",
@@ -37,16 +37,16 @@ def test_a_queue_group_serves_names_prefixes_and_all():
 
 
 def test_queues_are_chosen_in_declared_order_then_by_name():
-    (capsule,) = parse_queues("urgent, mail_*, *", threads=1)
+    (group,) = parse_queues("urgent, mail_*, *", threads=1)
 
-    assert capsule.choose(["a", "mail_b", "urgent", "mail_a", "mail_b", "Z"]) == [
+    assert group.choose(["a", "mail_b", "urgent", "mail_a", "mail_b", "Z"]) == [
         "urgent",
         "mail_a",
         "mail_b",
         "Z",
         "a",
     ]
-    assert capsule.names == ["urgent"]
+    assert group.names == ["urgent"]
 
 
 def test_excluded_queues_are_ignored_by_every_queue_group():
@@ -80,11 +80,11 @@ QUEUES = ["@events", "@mail", "@mail_in", "default", "mail", "mail_in"]
     ],
 )
 def test_only_patterns_with_an_at_sign_match_event_queues(text, served):
-    (capsule,) = parse_queues(text, threads=1)
+    (group,) = parse_queues(text, threads=1)
 
-    assert capsule.choose(QUEUES) == served
-    assert [queue for queue in QUEUES if capsule.serves(queue)] == sorted(served)
-    assert parse_queues(f"{text}: 1", threads=1) == (capsule,)
+    assert group.choose(QUEUES) == served
+    assert [queue for queue in QUEUES if group.serves(queue)] == sorted(served)
+    assert parse_queues(f"{text}: 1", threads=1) == (group,)
 
 
 @pytest.mark.parametrize(
@@ -101,9 +101,9 @@ def test_only_patterns_with_an_at_sign_match_event_queues(text, served):
     ],
 )
 def test_task_and_event_queues_alternate_when_both_wildcards_are_adjacent(text, ranks):
-    (capsule,) = parse_queues(text, threads=1)
+    (group,) = parse_queues(text, threads=1)
 
-    assert {queue: capsule.rank(queue) for queue in ranks} == ranks
+    assert {queue: group.rank(queue) for queue in ranks} == ranks
 
 
 def test_events_get_a_group_of_their_own_beside_the_queues_that_are_named():

@@ -20,9 +20,9 @@ from django_pgbus.worker.pools import throttle as throttling
 from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED
 from django_pgbus.workflows import step
 from tests import jobs
-from tests.support.consumer_groups import FOLLOW, _only_these, failed  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups, failed  # noqa: F401
 from tests.support.queueing import COMMITTED, state
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
 from tests.support.waiting import until
@@ -163,7 +163,7 @@ class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
     def test_a_stream_handler(self, handler, transactional):
         a_stream(entries=2)
         a_group(handler, max_attempts=1, transactional=transactional)
-        with a_worker(**FOLLOW):
+        with a_worker(**ALL_STREAMS):
             until(lambda: execute("SELECT FROM pgbus_stream_groups WHERE backoff_since IS NOT NULL"))
         assert [(entry.position, entry.status) for entry in failed()] == [(1, "dead")]
 

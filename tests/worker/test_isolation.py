@@ -20,9 +20,9 @@ from django.db.backends.signals import connection_created
 from django_pgbus import enqueue_many, internals, task
 from django_pgbus.isolation import cleanup, kept_sessions
 from django_pgbus.streams import logs
-from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until

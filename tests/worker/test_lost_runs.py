@@ -25,8 +25,8 @@ from django_pgbus.queues import leases
 from django_pgbus.streams import logs
 from django_pgbus.worker.lost_runs import LostRuns
 from django_pgbus.worker.pools import child
-from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED, claim_one, holding
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import until

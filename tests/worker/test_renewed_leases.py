@@ -16,8 +16,8 @@ from django_pgbus.queues import leases
 from django_pgbus.queues.message import current_job
 from django_pgbus.streams import logs
 from django_pgbus.workflows.run import WorkflowRun
-from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED, claim_one, holding
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import until

@@ -25,9 +25,9 @@ from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle
 from django_pgbus.workflows import step
-from tests.support.consumer_groups import FOLLOW, _only_these, failed  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups, failed  # noqa: F401
 from tests.support.queueing import COMMITTED, state
+from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.shortages import (
@@ -134,7 +134,7 @@ class TestConnectionLimit:
         monkeypatch.setattr(shortages, "WAIT_SECONDS", 0.0)
         stream = a_stream()
         a_group(handler, max_attempts=1, transactional=transactional)
-        with limited_worker(own=OWN_CONNECTIONS + 1, **FOLLOW):
+        with limited_worker(own=OWN_CONNECTIONS + 1, **ALL_STREAMS):
             stream.append_many([1, 2])
             until(lambda: execute("SELECT 1 FROM pgbus_stream_groups WHERE backoff_tries > 1"))
             limit(-1)
@@ -222,7 +222,7 @@ class TestIdleConsumerGroup:
     @pytest.mark.parametrize("max_age", [600, None])
     def test_it_gives_up_its_connection_at_the_limit(self, handle_entry, max_age, configure):  # noqa: F811
         configure(CONN_MAX_AGE=max_age)
-        with limited_worker(own=OWN_CONNECTIONS + 1, spare=1, **FOLLOW):
+        with limited_worker(own=OWN_CONNECTIONS + 1, spare=1, **ALL_STREAMS):
             pid = handle_entry()
             assert pid in sessions("%")
             assert_first_attempt_succeeds(int(plain.enqueue().id))
@@ -232,13 +232,13 @@ class TestIdleConsumerGroup:
     def test_its_connection_expires(self, handle_entry, max_age, configure, settings):  # noqa: F811
         settings.PGBUS = {**getattr(settings, "PGBUS", {}), "IDLE_CONNECTION_TIMEOUT": 0.2}
         configure(CONN_MAX_AGE=max_age)
-        with a_worker(**FOLLOW):
+        with a_worker(**ALL_STREAMS):
             pid = handle_entry()
             until(lambda: pid not in sessions("%"))
 
     def test_it_returns_its_connection_to_the_pool(self, handle_entry, configure):  # noqa: F811
         configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": {"min_size": 0, "max_size": 1}})
-        with a_worker(**FOLLOW):
+        with a_worker(**ALL_STREAMS):
             handle_entry()
             assert_first_attempt_succeeds(int(plain.enqueue().id))
             assert shortage() is None
@@ -344,7 +344,7 @@ def test_a_step_keeps_its_attempts():
 def test_an_entry_is_not_excused_for_ever(transactional, monkeypatch):
     a_stream(entries=1)
     a_group(fills_the_disk, max_attempts=1, transactional=transactional)
-    with a_worker(**FOLLOW):
+    with a_worker(**ALL_STREAMS):
         until(lambda: len(calls) > 3)
         assert not execute("SELECT 1 FROM pgbus_stream_exceptions")
         monkeypatch.setattr(backing_off, "MAX_UNCOUNTED_SECONDS", 0.0)

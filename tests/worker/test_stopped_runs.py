@@ -26,8 +26,8 @@ from django_pgbus.models import EntryException
 from django_pgbus.postgres import cancelling
 from django_pgbus.streams import logs
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until

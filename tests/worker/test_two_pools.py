@@ -21,7 +21,7 @@ from tests.support.consumer import (  # noqa: F401
 )
 from tests.support.consumer import pools as pools
 from tests.support.plans import explained
-from tests.support.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, work  # noqa: F401
+from tests.support.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, new_job  # noqa: F401
 from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
@@ -30,7 +30,7 @@ BACKLOG = 6000  # more than a rescan reads
 
 
 def put(name):
-    return insert(replace(work(), task=name)).id
+    return insert(replace(new_job(), task=name)).id
 
 
 def fill(name, count=BACKLOG):
@@ -40,8 +40,8 @@ def fill(name, count=BACKLOG):
     )
 
 
-def tasks_in(shelf):
-    return [job.task for job in shelf.buffer]
+def tasks_in(group):
+    return [job.task for job in group.buffer]
 
 
 def rows_passed_over(text, params):

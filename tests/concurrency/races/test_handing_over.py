@@ -25,12 +25,22 @@ from tests.support.constrained import (
     parked,
     slots,
     two,
-    unique_in_line,
+    unique_with_shared_limit,
 )
 from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
 from tests.support.handover import DEFAULT, WORKER, hand_over
 from tests.support.mutations import fails_if, without
-from tests.support.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
+from tests.support.queueing import (
+    COMMITTED,
+    LEASE,
+    SAME_OUTCOME,
+    complete,
+    expire_leases,
+    holding,
+    put,
+    requeue_expired,
+    state,
+)
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -96,7 +106,7 @@ def test_the_next_job_joins_its_queue_if_the_worker_must_not_take_it(reason):
 
 
 def test_a_unique_job_passes_its_slot_and_frees_its_key():
-    first, second = started(unique_in_line, "a"), enqueue(unique_in_line, 'b", "strategy": "é')
+    first, second = started(unique_with_shared_limit, "a"), enqueue(unique_with_shared_limit, 'b", "strategy": "é')
     waiter = enqueue(alone, "a")
     assert ids(claim_and_pick_up().parked) == [waiter]
     assert handover.limit_to_hand_over(first)
@@ -106,28 +116,28 @@ def test_a_unique_job_passes_its_slot_and_frees_its_key():
 
 @pytest.mark.parametrize("stored", ["1", "[]", '{"unique": []}', r'"\u0000 \ud800 \\u"', None])
 def test_damaged_rules_of_the_next_job_do_not_fail_the_hand_over(stored):
-    first = started(unique_in_line, "a")
-    second = enqueue(unique_in_line, "b")
+    first = started(unique_with_shared_limit, "a")
+    second = enqueue(unique_with_shared_limit, "b")
     execute("UPDATE pgbus_blocked_executions SET constraints = %s::json", [stored])
     assert hand_over(first) == []
     assert (state(first.id), state(second)) == ("succeeded", "ready")
 
 
 def test_a_unique_job_with_a_further_rule_is_not_leased():
-    first = started(unique_in_line, "a")
-    enqueue(unique_in_line, "b")
+    first = started(unique_with_shared_limit, "a")
+    enqueue(unique_with_shared_limit, "b")
     execute("""UPDATE pgbus_blocked_executions SET constraints = (constraints::jsonb || '{"rate": {}}')::json""")
     assert hand_over(first) == []
 
 
 def test_a_superseded_unique_job_keeps_its_key():
-    old, second = started(unique_in_line, "a"), enqueue(unique_in_line, "b")
+    old, second = started(unique_with_shared_limit, "a"), enqueue(unique_with_shared_limit, "b")
     Message.objects.update(delivery=old.delivery + 1)
     assert (hand_over(old), keys(), parked()) == ([], {"a": old.id, "b": second}, [second])
 
 
 def test_a_job_that_has_yet_to_take_its_key_is_not_leased():
-    first, second = started(unique_in_line, "a"), enqueue(unique_in_line, "b")
+    first, second = started(unique_with_shared_limit, "a"), enqueue(unique_with_shared_limit, "b")
     execute(
         "UPDATE pgbus_blocked_executions "
         "SET constraints = replace(constraints::text, 'until_executed', 'while_executing')::json"
@@ -169,7 +179,7 @@ def test_a_removed_limit_is_lifted_at_once(monkeypatch):
 def test_a_superseded_run_passes_nothing():
     (old,), waiting = full(one)
     expire_leases(old.id)
-    release(old.id)
+    requeue_expired(old.id)
     claim_and_pick_up()
     assert (hand_over(old), slots(), parked()) == ([], {old.id: 1}, waiting)
 

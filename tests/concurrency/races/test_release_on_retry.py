@@ -13,7 +13,7 @@ from django_pgbus.tasks.task import changed
 from tests.support.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.support.guards import started, without_promotion_check
 from tests.support.mutations import fails_if
-from tests.support.queueing import COMMITTED, complete, expire_leases, fail, make_due, release
+from tests.support.queueing import COMMITTED, complete, expire_leases, fail, make_due, requeue_expired
 from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -82,7 +82,7 @@ def test_a_superseded_run_that_fails_does_not_free_the_slot():
     old = started(charge, 1)
     enqueue(charge, 2)
     expire_leases(old.id)
-    release(old.id)
+    requeue_expired(old.id)
     assert fail(old, delay=60) == {}
     assert slots() == {old.id: 1}
 

@@ -41,8 +41,8 @@ from tests.support.queueing import (
     expire_leases,
     fail,
     holding,
-    release,
     requeue,
+    requeue_expired,
     server_started,
     snooze,
     state,
@@ -112,7 +112,7 @@ def test_a_heartbeat_skips_a_locked_slot_and_renews_it_next_time():
 def test_an_older_delivery_renews_no_slot_of_its_successor():
     old = started(one, "a")
     expire_leases(old.id)
-    release(old.id)
+    requeue_expired(old.id)
     assert claim_and_pick_up().taken
     before = slot_lease(old.id)
     slots_module.renew_leases([old])
@@ -163,7 +163,7 @@ def test_a_superseded_delivery_frees_and_promotes_nothing(ending, supersede, gua
         assert list(slots("a")) == waiting[:1]
     else:
         expire_leases(old.id)
-        assert release(old.id) == [old.id]
+        assert requeue_expired(old.id) == [old.id]
     if supersede == "runs again":
         assert [d.id for d in claim_and_pick_up().taken] == [old.id]
     before = everything()
@@ -329,7 +329,7 @@ def test_a_job_that_is_taken_over_keeps_its_slot_for_the_new_delivery():
     old = started(one, "a")
     waiting = enqueue(one, "a")
     expire_leases(old.id)
-    release(old.id)
+    requeue_expired(old.id)
     (new,) = claim_and_pick_up().taken
     assert fenced_in() == [old.id]
     assert complete(old) == set()
@@ -347,7 +347,7 @@ def test_the_limit_holds_in_the_first_second_after_everything_was_killed():
         waiting = [enqueue(two, "a") for _ in range(3)]
     Slot.objects.filter(message_id=deliveries[1].id).update(message_id=-1)  # as if another holder lived
     expire_leases(*(d.id for d in deliveries))
-    release(*(d.id for d in deliveries))
+    requeue_expired(*(d.id for d in deliveries))
     picked = claim_and_pick_up()
     assert [d.id for d in picked.taken] == [deliveries[0].id]
     assert len(fenced_in()) == 1

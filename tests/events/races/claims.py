@@ -28,7 +28,7 @@ from tests.support.queueing import (
     expire_leases,
     holding,
     make_due,
-    release,
+    requeue_expired,
 )
 from tests.support.sessions import execute
 
@@ -113,7 +113,7 @@ def comes_to_one_run(event, running=()):
         complete(run)
     for _ in range(10):
         pass_by(LEASE + 1)
-        release(*Message.objects.filter(leased_until__isnull=False).values_list("id", flat=True))
+        requeue_expired(*Message.objects.filter(leased_until__isnull=False).values_list("id", flat=True))
         make_due(*Delayed.objects.values_list("id", flat=True))
         recover.move_due(["@events"])
         if found := claim_events():

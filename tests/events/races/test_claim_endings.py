@@ -41,8 +41,8 @@ from tests.support.queueing import (
     dead_letter,
     expire_leases,
     fail,
-    release,
     requeue,
+    requeue_expired,
     snooze,
     state,
 )
@@ -138,14 +138,14 @@ def discards_it(delivery):
 
 def discards_what_waits(delivery):
     expire_leases(delivery.id)
-    release(delivery.id)
+    requeue_expired(delivery.id)
     return lifecycle.discard([delivery.id]).settled
 
 
 def discards_what_lapses(delivery):
     lifecycle.discard([delivery.id])
     expire_leases(delivery.id)
-    assert release(delivery.id) == []
+    assert requeue_expired(delivery.id) == []
     return state(delivery.id) == "discarded"
 
 
@@ -198,7 +198,7 @@ def test_an_older_delivery_of_the_same_message_releases_nothing():
     event = uuid.uuid4()
     old = picked_up(event)
     fall_silent(old)
-    release(old.id)
+    requeue_expired(old.id)
     new = redelivered(old)
     assert pick_up(new).taken == [new]
     assert verbs.release([(old.id, old.delivery)]) == set()

@@ -41,7 +41,7 @@ from tests.support.queueing import (
     COMMITTED,
     LEASE,
     complete,
-    release,
+    requeue_expired,
     server_started,
 )
 from tests.support.sessions import execute, sessions
@@ -140,7 +140,7 @@ def test_a_claim_taken_long_after_the_last_heartbeat_lasts_at_most_both_leases(m
     pass_by(LEASE - moment)
     assert pick_up(delivery).taken == [delivery]
     pass_by(2 * moment)  # the message has lapsed, the claim has not
-    assert release(delivery.id) == [delivery.id]
+    assert requeue_expired(delivery.id) == [delivery.id]
     again = redelivered(delivery)
     picked = pick_up(again)
     assert copies(event) == [delivery.id]
@@ -189,7 +189,7 @@ def test_a_heartbeat_never_renews_the_claim_of_another_delivery():
     event = uuid.uuid4()
     old = picked_up(event)
     fall_silent(old)
-    release(old.id)
+    requeue_expired(old.id)
     new = redelivered(old)
     assert pick_up(new).taken == [new]
     before = claim_of(event)

@@ -49,8 +49,8 @@ from tests.support.queueing import (
     expire_leases,
     fail,
     make_due,
-    release,
     requeue,
+    requeue_expired,
     snooze,
     state,
 )
@@ -219,7 +219,7 @@ def test_an_unnoticed_crash_leaves_a_claim_that_can_be_taken_over():
     event = uuid.uuid4()
     holder = picked_up(event)
     fall_silent(holder)
-    assert release(holder.id) == [holder.id]
+    assert requeue_expired(holder.id) == [holder.id]
     assert is_held(event, holder), "a look only puts the message back"
     again = redelivered(holder)
     assert again.level.suspect
@@ -232,7 +232,7 @@ def test_a_crash_between_job_claim_and_acquisition_leaves_no_event_claim():
     event = publish_once()
     delivery = claim_event()
     expire_leases(delivery.id)
-    release(delivery.id)
+    requeue_expired(delivery.id)
     again = redelivered(delivery)
     assert pick_up(delivery).lost == [delivery]
     assert claim_of(event) is None
@@ -278,7 +278,7 @@ def test_a_suspect_that_has_to_wait_for_its_own_claim_stays_a_suspect():
     event = uuid.uuid4()
     holder = picked_up(event)
     expire_leases(holder.id)  # the lease of the claim, written a little later, is not quite over
-    release(holder.id)
+    requeue_expired(holder.id)
     again = redelivered(holder)
     assert again.level.suspect
     assert pick_up(again).taken == []
@@ -300,7 +300,7 @@ def test_a_worker_continues_while_a_suspect_waits_for_its_own_claim():
     event = uuid.uuid4()
     holder = picked_up(event)
     expire_leases(holder.id)
-    release(holder.id)
+    requeue_expired(holder.id)
     with a_worker("@*"):
         others = [publish_once() for _ in range(5)]
         until(lambda: all(held_by(other) and held_by(other)[2] for other in others))

@@ -18,8 +18,8 @@ from tests.support.queueing import (
     fail,
     make_due,
     put,
-    release,
     requeue,
+    requeue_expired,
     snooze,
 )
 
@@ -43,7 +43,7 @@ def reap(delivery):
 
 def let_lapse(delivery):
     expire_leases(delivery.id)
-    release(delivery.id)
+    requeue_expired(delivery.id)
 
 
 def redrive(delivery):

@@ -29,8 +29,8 @@ from tests.support.queueing import (
     holding,
     make_due,
     put,
-    release,
     requeue,
+    requeue_expired,
     snooze,
     state,
 )
@@ -47,7 +47,7 @@ def reap(delivery):
 
 def let_lapse(delivery):
     expire_leases(delivery.id)
-    release(delivery.id)
+    requeue_expired(delivery.id)
 
 
 def time_out(delivery):
@@ -94,9 +94,9 @@ def test_a_settlement_that_waited_for_the_discard_mark_sees_it(ending, monkeypat
         with sessions() as person:
             person.open()
             assert person.do(lifecycle.discard, [id]).marked == {id}
-            assert release(id) == []
+            assert requeue_expired(id) == []
             person.commit()
-        assert release(id) == []
+        assert requeue_expired(id) == []
     else:
         with sessions(2) as (person, worker):
             person.open()
@@ -147,7 +147,7 @@ def test_a_claim_skips_a_job_that_is_being_discarded():
 def test_a_discard_that_rolls_back_leaves_everything_as_it_was():
     ready, later = put(2)
     line = Claimer()
-    snooze(claim_one(line=line, limit=1))
+    snooze(claim_one(claimer=line, limit=1))
     with sessions() as person:
         person.open()
         assert person.do(lifecycle.discard, [ready, later]).settled == {ready, later}

@@ -24,7 +24,7 @@ from tests.support.queueing import (
     fail,
     holding,
     put,
-    release,
+    requeue_expired,
     snooze,
     state,
 )
@@ -153,7 +153,7 @@ def test_a_rolled_back_hand_back_leaves_the_run_alone():
 def lose_the_lease(ids):
     with transaction.atomic():  # No beat comes in between.
         expire_leases(*ids)
-        return release(*ids)
+        return requeue_expired(*ids)
 
 
 @pytest.mark.parametrize(("take_away", "next_delivery"), [(lose_the_lease, 2), (lifecycle.hand_back_running, 3)])

@@ -26,12 +26,12 @@ from tests.support.queueing import (
     expire_leases,
     fail,
     put,
-    release,
     requeue,
+    requeue_expired,
     state,
 )
-from tests.support.settlements import back, death, retry, success
 from tests.support.settlements import completer as completer
+from tests.support.settlements import dead_lettered, requeued, retry, success
 from tests.support.settlements import superseded as superseded
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -56,7 +56,7 @@ def losing_its_reply(monkeypatch, name):
 
 @pytest.mark.parametrize(
     ("outcome", "statement", "where"),
-    [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (death, "DEAD_LETTER", "dead")],
+    [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (dead_lettered, "DEAD_LETTER", "dead")],
     ids=["succeed", "put off", "give up"],
 )
 @fails_if(
@@ -73,7 +73,7 @@ def test_a_repeated_settlement_is_written_once_and_not_called_superseded(
     with pytest.raises(OperationalError):
         completer.settle(*outcomes)
     assert len(completer) == 3, "kept, to be settled again"
-    completer.step_there()
+    completer.step_in_session()
     assert {state(id) for id in ids} == {where}
     assert Archived.objects.count() + Delayed.objects.count() + DeadLetter.objects.count() == 3
     assert superseded == []
@@ -92,7 +92,7 @@ def test_a_rescheduled_job_may_have_moved_on_before_the_repetition(then, complet
     if then == "it runs again":
         claim_one()
     before = Message.objects.values().get(id=id)
-    completer.step_there()
+    completer.step_in_session()
     assert Message.objects.values().get(id=id) == before
     assert superseded == []
 
@@ -105,7 +105,7 @@ def test_a_superseded_repeated_settlement_is_reported_as_superseded(how, complet
         requeue(old)
     else:
         expire_leases(id)
-        release(id)
+        requeue_expired(id)
     if how == "taken over":
         claim_one()
     elif how == "dead":
@@ -133,7 +133,7 @@ def test_one_bad_row_never_fails_its_neighbours(completer, superseded):
     ids = put(5)
     good, bad, put_off, bad_too, dead = claim()
     completer.settle(
-        success(good), success(bad, result="not json"), retry(put_off), retry(bad_too, error="{"), death(dead)
+        success(good), success(bad, result="not json"), retry(put_off), retry(bad_too, error="{"), dead_lettered(dead)
     )
     assert [state(id) for id in ids] == ["succeeded", "dead", "delayed", "delayed", "dead"]
     assert len(completer.held) == 0
@@ -149,7 +149,7 @@ def test_a_failed_requeue_does_not_drop_the_other_outcomes(completer, monkeypatc
         raise RuntimeError("no")
 
     monkeypatch.setattr(recover, "requeue", broken)
-    completer.settle(success(done), back(returned))
+    completer.settle(success(done), requeued(returned))
     assert [state(id) for id in ids] == ["succeeded", "running"]
     assert len(completer.held) == 0, "its lease lapses"
     assert completer.counted() == {"succeeded": 1}
@@ -185,8 +185,8 @@ def test_a_job_settled_before_the_connection_was_lost_is_counted_once(completer,
     first, second, third, fourth = claim()
     losing_its_reply(monkeypatch, "RESCHEDULE")
     with pytest.raises(OperationalError):
-        completer.settle(success(first), retry(second), death(third), back(fourth))
-    completer.step_there()
+        completer.settle(success(first), retry(second), dead_lettered(third), requeued(fourth))
+    completer.step_in_session()
     assert superseded == []
     assert completer.counted() == {"succeeded": 1, "failed": 1, "dead": 1, "handed_back": 1}
 
@@ -196,7 +196,7 @@ def test_a_job_that_an_operator_discarded_meanwhile_is_no_dead_letter(completer)
     deliveries = claim()
     lifecycle.discard(ids)
     one, two, three = deliveries
-    completer.settle(success(one), death(two), back(three))
+    completer.settle(success(one), dead_lettered(two), requeued(three))
     assert completer.counted() == {"succeeded": 1, "failed": 1}
 
 
@@ -222,7 +222,7 @@ def test_a_claim_whose_reply_was_lost_expires_and_costs_no_attempt():
     (id,) = put()
     claim(worker=uuid.uuid4())
     expire_leases(id)
-    release(id)
+    requeue_expired(id)
     delivery = claim_one()
     assert (delivery.delivery, delivery.attempts) == (2, 1)
 

@@ -21,10 +21,10 @@ from tests.support.queueing import (
     fail,
     insert,
     make_due,
+    new_job,
     put,
     snooze,
     state,
-    work,
 )
 from tests.support.running import a_worker
 from tests.support.sessions import sessions
@@ -34,7 +34,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def later(seconds=3600.0, **more):
-    return insert(work(due=timedelta(seconds=seconds), **more)).id
+    return insert(new_job(due=timedelta(seconds=seconds), **more)).id
 
 
 def parked_until_due(key="a"):

@@ -29,8 +29,8 @@ from tests.support.queueing import (
     fail,
     holding,
     put,
-    release,
     requeue,
+    requeue_expired,
 )
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -116,7 +116,7 @@ def test_without_a_supervisor_the_rescan_counts_attempts_in_the_same_way():
     first, *rest = claim()
     expire_leases(first.id)
     leases.renew(holding(*rest), LEASE)
-    release(first.id)
+    requeue_expired(first.id)
     requeue(*rest)
     worker = uuid.uuid4()
     (suspect,) = claim(levels=[SUSPECTS], worker=worker)
@@ -125,7 +125,7 @@ def test_without_a_supervisor_the_rescan_counts_attempts_in_the_same_way():
         neighbour.started = True
     leases.renew(holding(suspect, *neighbours), LEASE)
     expire_leases(suspect.id, *(d.id for d in neighbours))
-    assert len(release(suspect.id, *(d.id for d in neighbours))) == 3
+    assert len(requeue_expired(suspect.id, *(d.id for d in neighbours))) == 3
     assert attempts() == {first.id: 1, **{d.id: 0 for d in neighbours}}
 
 
@@ -137,7 +137,7 @@ def test_a_suspect_of_another_process_excuses_no_job():
     second.started = True
     leases.renew(holding(second), LEASE)
     expire_leases(suspect.id, second.id)
-    release(suspect.id, second.id)
+    requeue_expired(suspect.id, second.id)
     assert attempts() == {first.id: 2, second.id: 1}
 
 
@@ -147,7 +147,7 @@ def test_an_expired_run_counts_if_a_heartbeat_recorded_its_start():
     started.started = True
     leases.renew(holding(started, buffered), LEASE)
     expire_leases(started.id, buffered.id)
-    release(started.id, buffered.id)
+    requeue_expired(started.id, buffered.id)
     assert attempts() == {started.id: 1, buffered.id: 0}
     entry = Message.objects.get(id=started.id).errors[0]
     assert entry["exception"] == "django_pgbus.exceptions.WorkerLost"

@@ -27,12 +27,12 @@ from tests.support.queueing import (
     fail,
     holding,
     leased_for,
-    release,
     requeue,
+    requeue_expired,
     state,
 )
 from tests.support.sessions import execute, repeatable_read_session, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import TIMEOUT_SECONDS
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -85,7 +85,7 @@ def test_a_superseded_run_rolls_back_its_effect(job, successor):
 
         def supersede(call):
             others.do(expire_leases, id)
-            assert others.do(release, id) == [id]
+            assert others.do(requeue_expired, id) == [id]
             if successor != "is waiting":
                 new = others.do(claim_one)
                 if successor == "is done":
@@ -123,7 +123,7 @@ def test_a_run_that_lost_the_race_for_the_row_rolls_back_its_effect(job):
     expire_leases(id)
     with sessions(2) as (look, worker):
         look.open()
-        assert look.do(release, id) == [id]
+        assert look.do(requeue_expired, id) == [id]
         outcome = worker.begin(run, delivery)
         worker.wait_until_blocked()
         look.commit()
@@ -171,7 +171,7 @@ def test_after_a_conflict_it_gets_its_arguments_as_they_were_enqueued():
 def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
     id, delivery = job
     effects.on_call.append(lambda call: transaction.on_commit(hook))
-    said, _kept = heard(signals.loop_failed)
+    said, _kept = record_signal(signals.loop_failed)
     assert type(run(delivery)) is Committed
     assert (effects.calls, values(), state(id)) == ([7], [7], "succeeded")
     assert [one["part"] for one in said] == ["on_commit() of tests.jobs.races.effects.effect"]

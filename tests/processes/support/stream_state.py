@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.streams import logs
-from tests.support.following import empty_registries
+from tests.support.ranges import empty_registries
 
 
 @pytest.fixture(autouse=True)

@@ -21,7 +21,7 @@ from tests.support.queueing import (
     leased_for,
     make_due,
     put,
-    release,
+    requeue_expired,
     server_started,
     snooze,
     state,
@@ -66,7 +66,7 @@ def test_an_expired_lease_between_low_water_mark_and_floor_is_found():
         older.open()
         older.sql("SELECT pg_current_xact_id()")  # keeps the base where it is
         put()
-        held = claim_one(line=line)
+        held = claim_one(claimer=line)
         looks(line)
         assert line.floors[DEFAULT].base < held.position <= line.floors[DEFAULT].reached_position()
         expire_leases(held.id)
@@ -95,10 +95,10 @@ def test_a_locked_expired_lease_is_released_later():
         person.open()
         person.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", held.id)
         assert look(line).expired_leases == [held.id]
-        assert release(held.id) == []
+        assert requeue_expired(held.id) == []
         person.commit()
     assert looks(line).expired_leases == [held.id]
-    assert release(held.id) == [held.id]
+    assert requeue_expired(held.id) == [held.id]
     assert looks(line).expired_leases == []
 
 
@@ -108,8 +108,8 @@ def test_two_rescans_release_an_expired_lease_once():
     expire_leases(held.id)
     with sessions(2) as (one, two):
         one.open()
-        assert one.do(release, held.id) == [held.id]
-        assert two.do(release, held.id) == []
+        assert one.do(requeue_expired, held.id) == [held.id]
+        assert two.do(requeue_expired, held.id) == []
         one.commit()
     message = Message.objects.get()
     assert (message.delivery, message.attempts, message.suspect) == (1, 0, True)
@@ -118,11 +118,11 @@ def test_two_rescans_release_an_expired_lease_once():
 def test_a_lease_renewed_between_rescan_and_release_is_kept():
     line = Claimer()
     put()
-    held = claim_one(line=line)
+    held = claim_one(claimer=line)
     expire_leases(held.id)
     assert look(line).expired_leases == [held.id]
     execute("UPDATE pgbus_messages SET leased_until = statement_timestamp() + interval '30 s'")
-    assert release(held.id) == []
+    assert requeue_expired(held.id) == []
     assert state(held.id) == "running"
 
 
@@ -131,8 +131,8 @@ def test_a_released_job_is_claimed_again_from_the_end_of_the_queue():
     held = held_below_the_base(line)
     put()
     expire_leases(held.id)
-    release(held.id)
-    again = claim_one(line=line, levels=[SUSPECTS])
+    requeue_expired(held.id)
+    again = claim_one(claimer=line, levels=[SUSPECTS])
     assert (again.id, again.delivery, again.level) == (held.id, held.delivery + 1, SUSPECTS)
     assert again.position > held.position
 
@@ -157,11 +157,11 @@ def just_started(monkeypatch):
 def test_after_a_restart_no_lease_expires_for_the_length_of_a_lease(just_started):
     line = Claimer()
     put()
-    delivery = claim_one(line=line)
+    delivery = claim_one(claimer=line)
     expire_leases(delivery.id)
     assert look(line).expired_leases == []
     assert look(Claimer()).expired_leases == []
-    assert release(delivery.id) == []
+    assert requeue_expired(delivery.id) == []
     assert state(delivery.id) == "running"
 
 
@@ -189,7 +189,7 @@ def test_the_grace_after_a_restart_ends_with_one_lease(monkeypatch):
     expire_leases(delivery.id)
     leases.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) < 0
-    assert release(delivery.id) == [delivery.id]
+    assert requeue_expired(delivery.id) == [delivery.id]
 
 
 def test_a_delayed_job_has_no_lease_to_expire():
@@ -198,7 +198,7 @@ def test_a_delayed_job_has_no_lease_to_expire():
     snooze(delivery, delay=3600)
     line = Claimer()
     assert looks(line).expired_leases == []
-    assert release(delivery.id) == []
+    assert requeue_expired(delivery.id) == []
     make_due(delivery.id)
     assert state(delivery.id) == "delayed"
     assert claim() == []

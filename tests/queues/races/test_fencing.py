@@ -26,8 +26,8 @@ from tests.support.queueing import (
     fail,
     holding,
     put,
-    release,
     requeue,
+    requeue_expired,
     snooze,
 )
 from tests.support.sessions import sessions
@@ -55,7 +55,7 @@ ENDINGS = {
 
 def released(delivery):
     expire_leases(delivery.id)
-    assert release(delivery.id) == [delivery.id]
+    assert requeue_expired(delivery.id) == [delivery.id]
 
 
 def taken_over(delivery):
@@ -117,7 +117,7 @@ def test_a_settlement_that_waited_for_the_release_changes_nothing(ending):
     expire_leases(id)
     with sessions(2) as (look, run):
         look.open()
-        assert look.do(release, id) == [id]
+        assert look.do(requeue_expired, id) == [id]
         outcome = run.begin(end, delivery)
         run.wait_until_blocked()
         look.commit()

@@ -11,8 +11,8 @@ import pytest
 
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
+from tests.support.late_commits import claim_until_floor_passes
 from tests.support.late_commits import clock as clock
-from tests.support.late_commits import passed_over
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.support.sessions import sessions
@@ -22,7 +22,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def look(line, clock, leases=LEASE):
-    clock.pass_(5)
+    clock.advance(5)
     return line.poll([DEFAULT], ["default"], leases)
 
 
@@ -34,7 +34,7 @@ def late(clock):
         producer.open()
         (id,) = producer.do(put)
         put()
-        passed_over(line, clock)
+        claim_until_floor_passes(line, clock)
         producer.commit()
     assert claim(line) == []
     return line, id
@@ -43,13 +43,13 @@ def late(clock):
 def test_a_late_commit_is_found_by_its_notification(late):
     line, id = late
     line.lower(DEFAULT, 1)
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_a_late_commit_is_found_by_a_rescan(late, clock):
     line, id = late
     assert look(line, clock).ready_levels == {DEFAULT}
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 @fails_if(without_code("poll.below_floor[job.level].append(job)", fault="a rescan ignores jobs below the floor"))
@@ -58,7 +58,7 @@ def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
     line = Claimer()
     put()
     look(line, clock)
-    complete(claim_one(line=line))
+    complete(claim_one(claimer=line))
     with sessions() as producer:
         producer.open()
         (id,) = producer.do(put)
@@ -68,7 +68,7 @@ def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
         producer.commit()
     assert claim(line) == []
     assert look(line, clock).ready_levels == {DEFAULT}
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_a_slightly_late_commit_needs_neither_notification_nor_rescan():
@@ -80,7 +80,7 @@ def test_a_slightly_late_commit_needs_neither_notification_nor_rescan():
         put()
         assert len(claim(line)) == 1
         producer.commit()
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_without_notification_and_rescan_a_late_commit_would_be_lost(late, clock):
@@ -88,7 +88,7 @@ def test_without_notification_and_rescan_a_late_commit_would_be_lost(late, clock
     line, _ = late
     put()
     for _ in range(5):
-        clock.pass_(1)
+        clock.advance(1)
         claim(line)
     assert claim(line) == []
 
@@ -101,11 +101,11 @@ def test_a_notification_is_applied_after_the_claim_in_flight(clock):
         (id,) = producer.do(put)
         put()
         line.lower(DEFAULT, 1)  # as if the note had been read too early
-        passed_over(line, clock)
+        claim_until_floor_passes(line, clock)
         producer.commit()
     assert claim(line) == []
     line.lower(DEFAULT, 1)
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_lowering_reaches_below_what_claims_have_passed_but_not_the_floor(clock):
@@ -114,11 +114,11 @@ def test_lowering_reaches_below_what_claims_have_passed_but_not_the_floor(clock)
     with sessions() as other:
         other.open()
         other.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", ids[0])
-        assert claim_one(line=line).id == ids[1]
+        assert claim_one(claimer=line).id == ids[1]
         other.commit()
     line.lower(DEFAULT, 1)
-    clock.pass_(1)
-    assert claim_one(line=line).id == ids[0]
+    clock.advance(1)
+    assert claim_one(claimer=line).id == ids[0]
 
 
 def test_the_first_position_ever_is_not_below_the_floor(clock):
@@ -129,7 +129,7 @@ def test_the_first_position_ever_is_not_below_the_floor(clock):
     for _ in range(5):
         look(line, clock)
     (id,) = put()
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_a_long_row_of_leases_above_the_floor_does_not_hide_the_rest(clock):
@@ -166,7 +166,7 @@ def test_late_notifications_do_not_hold_the_floor_down(clock):
         put()
         (delivery,) = claim(line)
         complete(delivery)
-        clock.pass_(0.01)
+        clock.advance(0.01)
         line.lower(DEFAULT, delivery.position)
     assert delivery.position - line.floors[DEFAULT].floor < 20
 
@@ -174,7 +174,7 @@ def test_late_notifications_do_not_hold_the_floor_down(clock):
 def test_a_notification_from_far_below_lowers_the_floor_to_it(clock):
     line = Claimer()
     put(10)
-    first, *_ = passed_over(line, clock, 10)
+    first, *_ = claim_until_floor_passes(line, clock, 10)
     line.lower(DEFAULT, first.position)
     assert line.floors[DEFAULT].floor == line.floors[DEFAULT].reached_position() == first.position - 1
 
@@ -187,9 +187,9 @@ def test_a_claim_that_reached_its_limit_raises_the_floor_only_as_far_as_it_scann
         put()
         claim(line)
         producer.commit()
-    clock.pass_(1)
+    clock.advance(1)
     assert [delivery.id for delivery in claim(line, 1)] == late[:1]
-    clock.pass_(1)
+    clock.advance(1)
     assert [delivery.id for delivery in claim(line)] == late[1:]
 
 
@@ -202,7 +202,7 @@ def test_levels_behind_one_that_fills_a_claim_count_as_not_scanned(clock):
         claim(line, levels=levels)
         producer.commit()
     for _ in range(5):
-        clock.pass_(1)
+        clock.advance(1)
         put(priority=9)
         assert claim(line, 1, levels)[0].level.priority == 9
-    assert claim_one(line=line, levels=levels).id == late
+    assert claim_one(claimer=line, levels=levels).id == late

@@ -104,13 +104,13 @@ def test_no_job_is_lost_if_the_newer_transaction_takes_the_lower_position(line, 
         looks(line)
         sides[first].commit()
         looks(line)
-        assert claim_one(line=line).id == ids[first]
+        assert claim_one(claimer=line).id == ids[first]
         looks(line)
         assert base(line) <= below + (first == "newer")
         (second,) = set(sides) - {first}
         sides[second].commit()
         looks(line, 1)
-        assert claim_one(line=line).id == ids[second]
+        assert claim_one(claimer=line).id == ids[second]
 
 
 def test_saved_floors_are_kept_while_newer_transactions_overlap(line):
@@ -161,7 +161,7 @@ def test_a_prepared_transaction_is_still_open(line):
         assert base(line) <= below
         a.sql("COMMIT PREPARED 'pgbus_test'")
     looks(line, 1)
-    assert claim_one(line=line).id == id
+    assert claim_one(claimer=line).id == id
 
 
 def test_an_idle_worker_takes_no_transaction_ids(line):

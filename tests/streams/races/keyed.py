@@ -16,7 +16,7 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, keys, leases, retries
 from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import Range
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 
 seen: list[int] = []
 broken: set[int] = set()
@@ -85,7 +85,7 @@ class Worker:
 
     def claim(self, end: Any = None) -> Range:
         """Claim as the follower does: the range and its keys in one transaction, before whose end `end` is called."""
-        self.claimer.look()
+        self.claimer.probe()
         with transaction.atomic():
             held = leases.claim(
                 self.claimer.group,

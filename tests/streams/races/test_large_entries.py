@@ -13,8 +13,8 @@ from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import keys, leases, routing
 from tests.streams.races.backlogs import BOTH, claimed, handled
 from tests.streams.races.keyed import Worker, _only_these, at_once, broken, seen, takes, waiting  # noqa: F401
-from tests.support.following import Claimer, a_group, a_stream, positions
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, positions
 from tests.support.sessions import execute
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -45,7 +45,7 @@ def leave_oversized_range(worker: Worker) -> None:
 
 
 def postpone_all(worker: Worker, key: str | None) -> None:
-    while worker.claimer.look().claimed < ALL[-1]:
+    while worker.claimer.probe().claimed < ALL[-1]:
         held = worker.claim()
         leases.commit(
             held.token, [leases.EntryFailure(position=n, attempts=0, delay=0, key=key) for n in positions(held)]
@@ -143,7 +143,7 @@ def test_routing_stops_at_the_limit():
     consumer = a_group(route_to="mail")
     claimer = Claimer()
     for part in PARTS:
-        claimer.look()
+        claimer.probe()
         step = routing.route(consumer, claimer.group, claimer.fence, system=claimer.system)
         assert (step.claimed, routed()) == (part[-1], ALL[: part[-1]])
 

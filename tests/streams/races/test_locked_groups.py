@@ -14,10 +14,10 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import loop
 from tests.streams.producing import append, cursor, followed
 from tests.streams.races.keyed import _only_these, broken, seen, takes  # noqa: F401
-from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import POOLED, execute, sessions
-from tests.support.signals import heard
+from tests.support.signals import record_signal
 from tests.support.waiting import until
 from tools.pooler.bouncer import in_front_of, is_installed
 
@@ -25,7 +25,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def rebuild_beside_another_group(worker, stream, rebuilder):
-    errors, _receiver = heard(signals.loop_failed)
+    errors, _receiver = record_signal(signals.loop_failed)
     worker.until_handled(1)
     rebuilder.open()
     rebuilder.do(groups.rewind, "ledger", "totals", 0)
@@ -82,7 +82,7 @@ def test_a_locked_lease_keeps_no_other_from_being_renewed():
 def test_a_failure_behind_a_rewind_is_signalled_only_if_it_is_stored(commits):
     a_stream(entries=1)
     broken.add(1)
-    failures, _receiver = heard(signals.entry_failed)
+    failures, _receiver = record_signal(signals.entry_failed)
     with followed(a_group(takes, backoff=3600)) as worker, sessions() as rebuilder:
         worker.steps()
         until(lambda: worker.runner.unwritten_results)
@@ -117,7 +117,7 @@ def looks_up(entry):
 @pytest.mark.parametrize(("option", "signal"), [("key", signals.key_broken), ("route_to", signals.route_broken)])
 def test_a_function_that_meets_a_lock_is_called_again(option, signal):
     a_stream(entries=1)
-    errors, _receiver = heard(signal)
+    errors, _receiver = record_signal(signal)
     with followed(a_group(**{option: looks_up})) as worker, sessions() as other:
         other.open()
         other.do(looks_up, None)

@@ -21,10 +21,10 @@ from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
 from tests.streams.calm import Calm
 from tests.streams.producing import append_in_vain, cursor, lapse_ranges, log_of, polls
-from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.guards import run_without_blocking, waits
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -72,8 +72,8 @@ def test_two_concurrent_claims_get_disjoint_ranges():
     stream = a_stream(entries=10)
     a_group()
     one, other = Claimer(limit=5), Claimer(limit=5)
-    one.look()
-    other.look()
+    one.probe()
+    other.probe()
     with sessions(2) as (a, b):
         a.open()
         first = a.do(claimed_first, one)
@@ -89,8 +89,8 @@ def test_a_claim_with_an_outdated_probe_starts_after_the_other_claim():
     a_stream(entries=10)
     a_group()
     one, other = Claimer(limit=3), Claimer(limit=5)
-    one.look()
-    other.look()
+    one.probe()
+    other.probe()
     assert positions(other.claim().range) == [1, 2, 3, 4, 5]
     assert positions(one.claim().range) == [6, 7, 8]
 
@@ -153,7 +153,7 @@ def test_a_worker_that_lost_its_range_frees_none_with_its_next_claim():
     lapse_ranges()
     leases.reclaim(new.group, worker=new.worker, lease=30.0, token=uuid.uuid4())
     stream.append({})
-    old.look()
+    old.probe()
     old.done = lost.token
     assert not old.claim().freed
     assert open_ranges() == [(0, 5), (5, 6)]
@@ -242,7 +242,7 @@ def test_writes_of_a_transactional_handler_roll_back_if_its_lease_is_lost(how):
     assert (handled.lost, handled.ended, noted()) == (True, False, [])
     if how == "rewound":
         again = Claimer()
-        again.look()
+        again.probe()
         held = again.claim().range
         assert handling.handle(consumer, held, Calm()).ended
         assert noted() == [1, 2, 3, 4, 5]
@@ -271,7 +271,7 @@ def test_committed_does_not_pass_a_range_that_is_being_claimed():
     a_stream(entries=10)
     a_group()
     claimer = Claimer()
-    claimer.look()
+    claimer.probe()
     with sessions(2) as (worker, roller):
         worker.open()
         worker.do(claimed_first, claimer)
@@ -405,7 +405,7 @@ def test_a_rewind_waits_for_a_claim_and_takes_its_range():
     a_stream(entries=10)
     a_group()
     claimer = Claimer()
-    claimer.look()
+    claimer.probe()
     with sessions(2) as (worker, person):
         worker.open()
         worker.do(claimed_first, claimer)

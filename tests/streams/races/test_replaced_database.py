@@ -15,9 +15,9 @@ from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.sql import IS_SAME_GROUP
 from tests.streams.producing import followed
-from tests.support.following import LEASE, Claimer, a_group, a_stream, empty_registries, nothing
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import LEASE, Claimer, a_group, a_stream, empty_registries, nothing
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 

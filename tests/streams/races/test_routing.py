@@ -20,10 +20,10 @@ from tests.streams.producing import (
     two_producers,
     undisturbed,
 )
-from tests.support.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
 from tests.support.guards import waits
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -51,7 +51,7 @@ class Router(Claimer):
     def rounds(self, times: int = 3) -> None:
         for _ in range(times):
             wait_for_other_transactions()
-            self.look()
+            self.probe()
             self.route()
 
 
@@ -122,8 +122,8 @@ def test_two_concurrent_routers_route_each_entry_once():
     a_stream(entries=5)
     a_group(route_to="mail")
     one, other = Router(), Router()
-    one.look()
-    other.look()
+    one.probe()
+    other.probe()
     with sessions(3) as (holder, a, b):
         # Both are stopped at the first row they write.
         holder.open()
@@ -195,7 +195,7 @@ def test_a_rolled_back_routing_routes_nothing():
     a_stream(entries=3)
     a_group(route_to="mail")
     router = Router()
-    router.look()
+    router.probe()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(routing_sql.ADVANCE_CURSOR.__class__, "count", None)
         with pytest.raises(TypeError):

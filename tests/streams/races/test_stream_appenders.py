@@ -13,10 +13,10 @@ from django_pgbus.streams.consuming import group_runner
 from django_pgbus.streams.consuming.fence import Fence
 from tests.processes.support.server import SETTINGS, own_server
 from tests.streams.producing import append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if, mutated_statement, without, without_code
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -45,7 +45,7 @@ def read(request, stream):
     def poll():
         for _ in range(3):
             if request.param == "group":
-                claimer.look()
+                claimer.probe()
                 held = claimer.claim().range
                 received.extend(row[0] for row in (held.rows if held else []))
             else:

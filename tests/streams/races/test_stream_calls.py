@@ -21,10 +21,10 @@ from tests.streams.backoffs import HOUR, heard
 from tests.streams.producing import followed, lapse_ranges
 from tests.streams.races.backlogs import BOTH, a_backlog, claimed, handled
 from tests.streams.races.keyed import Around, Worker, _only_these, broken, seen, takes, two_workers, waiting  # noqa: F401
-from tests.support.consumer_groups import top
-from tests.support.following import a_group, a_stream
+from tests.support.consumer_groups import as_module_level
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
@@ -290,7 +290,7 @@ def test_snooze_from_a_batch_postpones_that_batch(transactional):
 def test_a_snoozed_batch_without_keys_returns_as_a_batch(transactional, monkeypatch):
     monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0.0)  # A slow search is continued.
 
-    @top
+    @as_module_level
     def handler(entries):
         seen.append(len(entries))
         if len(seen) < 3:
@@ -303,7 +303,7 @@ def test_a_snoozed_batch_without_keys_returns_as_a_batch(transactional, monkeypa
 
 
 def test_consume_stream_reaches_the_entries_that_snoozed_ones_wait_for():
-    @top
+    @as_module_level
     def handler(entry):
         awaited = {1: 2, 2: 150}.get(entry.position)
         if awaited and awaited not in seen:

@@ -16,9 +16,9 @@ from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.producing import append, append_in_vain, cursor, followed, polls, polls_by_new_workers, take_id
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import combined_mutations, fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -73,7 +73,7 @@ def test_a_cursor_from_another_log_claims_nothing(happens):
     happens(log_table(stream.id()))
     append(stream, 3)
     claimer = Claimer()
-    row = claimer.look()
+    row = claimer.probe()
     assert claimer.claim().needs_probe
     assert polls(claimer) == []
     assert cursor()[:2] == (2, 0)

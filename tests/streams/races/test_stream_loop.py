@@ -16,9 +16,9 @@ from django_pgbus.streams.consuming.claiming import StreamClaimer
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.producing import TRIES, append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 

@@ -17,10 +17,10 @@ from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.streams.producing import append, cursor, lapse_ranges
-from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.guards import waits
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -43,7 +43,7 @@ def takes(argument):
 
 def route(consumer: Consumer, how: Any = routing.route, router: Claimer | None = None) -> None:
     router = router or Claimer()
-    router.look()
+    router.probe()
     how(replace(consumer, route_to="@mail"), router.group, router.fence, system=router.system)
 
 

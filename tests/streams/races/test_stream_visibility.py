@@ -30,9 +30,9 @@ from tests.streams.producing import (
     two_producers,
     undisturbed,
 )
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
+from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -101,7 +101,7 @@ def test_no_entry_is_skipped_if_a_claim_pauses_after_locking_the_cursor():
     claimer = Claimer()
     assert claimer.poll() == [1]
     with sessions(3) as (holder, worker, producer):
-        claimer.look()
+        claimer.probe()
         holder.open()
         holder.sql("SELECT FROM pgbus_stream_leases FOR UPDATE")
         claiming = worker.begin(claimer.claim)
@@ -133,7 +133,7 @@ def test_no_entry_is_skipped_by_a_claim_in_a_transaction_that_has_written():
         producer.open()
         assert producer.do(append, stream) == 1
         assert append(stream) == 2
-        claimer.look()
+        claimer.probe()
         refused = caller.begin(claimer.claim)
         claimed = isinstance(refused.exception(), ConsumeRefused)
         caller.commit()
@@ -183,7 +183,7 @@ def test_a_claim_distrusts_the_observation_of_a_peer_that_it_waited_for():
     stream = a_stream(entries=3)
     a_group()
     claimer = Claimer()
-    claimer.look()
+    claimer.probe()
     with sessions(3) as (peer, worker, producer):
         producer.open()
         assert producer.do(append, stream, 2) == 5

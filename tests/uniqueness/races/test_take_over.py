@@ -52,8 +52,8 @@ from tests.support.queueing import (
     expire_leases,
     fail,
     holding,
-    release,
     requeue,
+    requeue_expired,
     server_started,
     snooze,
     state,
@@ -241,7 +241,7 @@ def test_a_holder_without_a_lease_of_its_delivery_holds_nothing(gone):
     enqueue(alone, "a")
     new = claim_one()
     expire_leases(old.id)
-    release(old.id)
+    requeue_expired(old.id)
     if gone != "released by a look":
         again = claim_one()
         assert again.id == old.id
@@ -269,7 +269,7 @@ def test_a_key_that_is_held_until_executed_is_never_taken_over(how):
     UniquenessKey.objects.update(created_at=timezone.now() - timedelta(hours=1))
     expire_leases(held.id)
     if how == "released":
-        release(held.id)
+        requeue_expired(held.id)
     assert pick_up([new]).parked == [new]
     assert keys() == {"a": held.id}
     assert Message.objects.get(id=held.id).delivery == held.delivery
@@ -428,7 +428,7 @@ def test_the_sweep_promotes_a_job_behind_an_unresponsive_holder(released):
     assert parked() == [waiting]
     expire_job_and_slot_leases(old)
     if released:
-        release(old.id)
+        requeue_expired(old.id)
     PromotionSweep().sweep()
     assert state(waiting) == "ready"
     assert complete(old) == set()

@@ -32,8 +32,8 @@ from tests.support.constrained import (
     slots,
     unique,
     unique_and_one,
-    unique_in_line,
     unique_or_none,
+    unique_with_shared_limit,
     unique_within,
 )
 from tests.support.factories import UniquenessKeyFactory
@@ -41,7 +41,7 @@ from tests.support.guards import outcome_of, run_without_blocking, started, wait
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.support.sessions import execute, sessions
-from tests.support.settlements import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
+from tests.support.settlements import completer, dead_lettered, retry, success, superseded  # noqa: F401  (fixtures)
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -120,7 +120,7 @@ def force_second_look():
 
 
 @pytest.mark.parametrize("atomic", [False, True], ids=["autocommit", "atomic"])
-@pytest.mark.parametrize("task", [unique, unique_in_line], ids=["unique", "also limited"])
+@pytest.mark.parametrize("task", [unique, unique_with_shared_limit], ids=["unique", "also limited"])
 def test_a_key_that_changes_hands_during_the_enqueue_names_its_new_holder(task, atomic):
     old = enqueue(task, "a")
     with sessions(2) as (ann, bob):
@@ -136,12 +136,12 @@ def test_a_key_that_changes_hands_during_the_enqueue_names_its_new_holder(task, 
 
 def test_a_limit_that_is_lowered_while_an_enqueue_waits_for_its_key_applies_to_it():
     set_concurrency_limit("shared", 3)
-    first = enqueue(unique_in_line, "a")
+    first = enqueue(unique_with_shared_limit, "a")
     with sessions(2) as (ann, bob):
         ann.open()
-        ann.do(enqueue, unique_in_line, "b")
+        ann.do(enqueue, unique_with_shared_limit, "b")
         pid = bob.pid
-        waiting = bob.begin(enqueue, unique_in_line, "b")
+        waiting = bob.begin(enqueue, unique_with_shared_limit, "b")
         has_waited = "SELECT clock_timestamp() - waitstart > '100 ms' FROM pg_locks WHERE pid = %s AND NOT granted"
         until(lambda: execute(has_waited, [pid]) == [(True,)])
         set_concurrency_limit("shared", 1)
@@ -154,10 +154,10 @@ def test_a_limit_that_is_lowered_while_an_enqueue_waits_for_its_key_applies_to_i
 def test_an_enqueue_that_waits_for_its_key_keeps_no_other_job_from_the_slot():
     with sessions(2) as (ann, bob):
         ann.open()
-        ann.do(enqueue, unique_in_line, "a")
-        waiting = bob.begin(enqueue, unique_in_line, "a")
+        ann.do(enqueue, unique_with_shared_limit, "a")
+        waiting = bob.begin(enqueue, unique_with_shared_limit, "a")
         bob.wait_until_blocked()
-        other = enqueue(unique_in_line, "b")
+        other = enqueue(unique_with_shared_limit, "b")
         assert slots() == {other: 1}
         ann.roll_back()
         late = waiting.result(TIMEOUT_SECONDS)
@@ -494,7 +494,7 @@ def test_an_enqueue_that_meets_the_reaper_waits_and_wins():
 
 @pytest.mark.parametrize(
     ("outcome", "place"),
-    [(success, "succeeded"), (retry, "delayed"), (death, "dead"), ("snooze", "parked")],
+    [(success, "succeeded"), (retry, "delayed"), (dead_lettered, "dead"), ("snooze", "parked")],
     ids=["succeed", "fail", "give up", "snooze"],
 )
 @fails_if(without("SETTLED", ("WHERE id = ANY (%(ids)s::bigint[])", "WHERE id = ANY (%(ids)s::bigint[]) AND false")))
@@ -533,7 +533,7 @@ def test_a_key_is_freed_once_even_if_the_commit_reply_was_lost(
         assert run().id == waiting
         assert keys() == {"k": waiting}
     before = keys(), slots(), parked(), Archived.objects.count()
-    completer.step_there()
+    completer.step_in_session()
     assert (keys(), slots(), parked(), Archived.objects.count()) == before
     assert third in parked()
     assert superseded == []

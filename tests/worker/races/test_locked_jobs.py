@@ -10,7 +10,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.support.constrained import enqueue, one
 from tests.support.consumer import worker  # noqa: F401  (a fixture)
-from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
+from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, requeue_expired, state
 from tests.support.running import a_worker
 from tests.support.sessions import sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -29,9 +29,9 @@ def test_the_consumer_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
     with sessions() as caller:
         caller.open()
         caller.do(lifecycle.discard, [doomed])
-        w.shelf.went_stale = list(w.shelf.buffer)
+        w.group.stale_jobs = list(w.group.buffer)
         w.settle()
-        assert [(d.id, d.delivery) for d in w.shelf.buffer] == [(other, 3)], "claimed, handed back, claimed"
+        assert [(d.id, d.delivery) for d in w.group.buffer] == [(other, 3)], "claimed, handed back, claimed"
         assert w.step() < 1, "it asks again before its next poll"
         caller.commit()
     step_until(w.step, lambda: len(w.held) == 1)
@@ -74,7 +74,7 @@ def test_a_result_waits_for_the_lock_and_counts_unless_its_expired_lease_was_rel
         caller.sql("SELECT FROM pgbus_messages WHERE id = %s FOR UPDATE", id)
         settling = completer.begin(complete, delivery)
         completer.wait_until_blocked()
-        assert release(id) == []
+        assert requeue_expired(id) == []
         caller.roll_back()
         assert settling.result(TIMEOUT_SECONDS) == {id}
     assert state(id) == "succeeded"

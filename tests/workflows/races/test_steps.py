@@ -19,7 +19,7 @@ from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Compensation, Delayed
 from django_pgbus.queues.leases import renew
 from django_pgbus.workflows import sql, store
-from tests.support.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state
+from tests.support.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, requeue, requeue_expired, state
 from tests.support.running import a_worker
 from tests.support.sessions import execute, repeatable_read_session, sessions
 from tests.support.statements import LockGuard
@@ -68,7 +68,7 @@ def test_a_superseded_run_stores_no_step(atomic, claimed_again):
         outcome = old.begin(outcome_of, claim_one())
         assert started.wait(TIMEOUT_SECONDS)
         expire_leases(int(job.id))
-        assert release(int(job.id))
+        assert requeue_expired(int(job.id))
         if claimed_again:
             claim_one()
         may_return.set()
@@ -139,7 +139,7 @@ def test_an_uncommitted_step_blocks_a_requeue_but_not_the_heartbeat_or_a_cancel(
         assert delivery.confirmed_at > before
 
         expire_leases(delivery.id)
-        assert other.do(release, delivery.id) == []
+        assert other.do(requeue_expired, delivery.id) == []
         assert other.do(cancel, job)
         stepper.commit()
     assert stored(job) == {"a": 1}

@@ -67,7 +67,7 @@ def nothing(entries: Any) -> None:
 
 
 class Claimer:
-    """Probes a stream and claims ranges like a worker, with its own visibility horizon (`Fence`)."""
+    """Stands for the stream loop of one worker: it probes a consumer group and claims its ranges, but runs no handler."""
 
     def __init__(self, stream: str = "ledger", group: str = "totals", *, limit: int = 100) -> None:
         self.group: GroupId = groups.find(stream, group)
@@ -78,8 +78,8 @@ class Claimer:
         self.claimed = 0
         self.done: uuid.UUID | None = None
 
-    def look(self) -> Any:
-        """Probe the group, update the visibility horizon from the snapshot, and return the probe's row."""
+    def probe(self) -> Any:
+        """Probe the group, let the fence learn which positions are final, and return the probe's row."""
         (row,) = groups.probe([self.group.id], self.system)
         self.fence.apply_probe(row)
         if self.fence.is_waiting(row):
@@ -109,7 +109,7 @@ class Claimer:
     def poll(self) -> list[int]:
         """Probe, claim and return the claimed positions. The previous range is marked as handled."""
         wait_for_other_transactions()
-        self.look()
+        self.probe()
         held = self.claim().range
         self.done = held and held.token
         return positions(held)
@@ -121,12 +121,12 @@ def wait_for_other_transactions() -> None:
 
     The wait is limited to half a second, since those transactions may be waiting for this test.
     """
-    them = _others()
+    transactions = _other_transactions()
     with contextlib.suppress(AssertionError):
-        until(lambda: not them & _others(), seconds=0.5)
+        until(lambda: not transactions & _other_transactions(), seconds=0.5)
 
 
-def _others() -> set[Any]:
+def _other_transactions() -> set[Any]:
     return set(
         execute(
             """
