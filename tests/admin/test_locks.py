@@ -17,7 +17,7 @@ from django_pgbus import set_concurrency_limit
 from django_pgbus.actions.keys import DISCARD_LOCK
 from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
-from django_pgbus.postgres.keys import page_context as shown_name
+from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting.keys import concurrency_keys
 from tests.admin.conftest import Login
