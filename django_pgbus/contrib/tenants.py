@@ -35,24 +35,24 @@ class TenantMiddleware(TenantAware):
     @contextmanager
     def wrap(self, context: Any, job: JobInfo) -> Iterator[None]:
         """Select the captured tenant. Raise GiveUp if it no longer exists."""
-        before = _select(_find(context))
+        previous_selection = _select(_find_tenant(context))
         try:
             yield
         finally:
-            _restore(before)
+            _restore(previous_selection)
 
     @asynccontextmanager
     async def awrap(self, context: Any, job: JobInfo) -> AsyncIterator[None]:
         """Select the captured tenant for an async job."""
         # The ORM uses the connection of asgiref's thread, while `connection.tenant` in a coroutine reads another one.
-        tenant = await sync_to_async(_find)(context)
-        in_thread = await sync_to_async(_select)(tenant)
-        in_loop = _select(tenant)
+        tenant = await sync_to_async(_find_tenant)(context)
+        thread_selection = await sync_to_async(_select)(tenant)
+        loop_selection = _select(tenant)
         try:
             yield
         finally:
-            _restore(in_loop)
-            await sync_to_async(_restore)(in_thread)
+            _restore(loop_selection)
+            await sync_to_async(_restore)(thread_selection)
 
 
 def _utils() -> Any:
@@ -63,7 +63,7 @@ def _connection() -> Any:
     return connections[_utils().get_tenant_database_alias()]
 
 
-def _find(schema_name: str | None) -> Any:
+def _find_tenant(schema_name: str | None) -> Any:
     """Return the tenant of a schema, or None for the public schema."""
     if schema_name is None:
         return None
@@ -78,12 +78,12 @@ def _find(schema_name: str | None) -> Any:
 def _select(tenant: Any) -> tuple[Any, bool]:
     """Select a tenant, or the public schema for None. Return the previous selection."""
     connection = _connection()
-    before = connection.tenant, connection.include_public_schema
+    previous_selection = connection.tenant, connection.include_public_schema
     if tenant is None:
         connection.set_schema_to_public()
     else:
         connection.set_tenant(tenant)
-    return before
+    return previous_selection
 
 
 def _restore(selection: tuple[Any, bool]) -> None:

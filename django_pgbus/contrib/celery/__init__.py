@@ -1,18 +1,44 @@
 """
-Run Celery code unchanged. A kombu transport stores each message as a job, and the job calls Celery's tracer.
+Run Celery code unchanged. A kombu transport stores each Celery message as a job, and the job calls Celery's tracer.
 
-It is not a `Task` base class, because projects have their own, and because `send_task()`, the canvas and beat all
-publish through the transport.
+It is not a `Task` base class, because projects have their own, and because `send_task()`, canvases and beat all publish
+through the transport.
 
-- `sending.py` turns a message into a job, and `models.py` finds jobs by their Celery id.
-- `running.py` passes the job to Celery's tracer.
-- `ending.py` takes the result and the canvas from the tracer, and `committing.py` commits them with the job's outcome.
-- `errbacks.py` calls errbacks after that commit, and `backups.py` repeats them after a kill.
-- `reports.py` reports the ends that the tracer does not see.
-- `control.py` answers `ping`, `inspect` and `revoke`. Workers receive no commands.
+How a task travels:
+
+1. `delay()` publishes a message to `transport.py`. `sending.py` describes its job, and `storing.py` inserts that, together
+   with the row that finds it by its Celery id (`models.py`).
+2. A worker, which `process.py` has prepared, claims the job. `running.py` records the start and calls the tracer.
+3. The task's function returns or raises. `ending.py` takes the report and the canvas from the tracer.
+4. `committing.py` commits the report, the canvas's next messages and the job's outcome.
+5. After a failure, `errbacks.py` calls the errbacks. If the worker is killed meanwhile, `backups.py` repeats the calls.
+
+A job that is cancelled, expires or loses its worker misses steps 3 to 5. `hooks.py` then enqueues a `report_ends` job,
+which makes up for them (`reports.py`). Workers receive no commands: `control.py` answers those from the tables.
+
+Words:
+
+    message         what Celery publishes: headers, properties, and the body (args, kwargs, embed)
+    Celery id       the id of an `AsyncResult`, `task_id` in the code. The job has an id of its own.
+    canvas          a chain, group or chord, or a task with callbacks or errbacks
+    embed           the part of a message's body that holds what follows in its canvas
+    envelope        the "celery" member of a job's payload, which has all of the message except its arguments
+    opaque          describes a body that is not stored as JSON, and that only a worker may decode
+    tracer          Celery's function that calls a task, then its result backend, hooks and signals
+    report          telling the result backend how a task has ended, which also counts it for a chord and calls errbacks
+    errback         a task that Celery calls or sends when another has failed (`link_error`)
+    backup          a delayed job that repeats the call of an errback, unless the worker finishes the call and deletes it
+    start mark      the record that a task without `acks_late` has started, which keeps it from starting again
+    converted task  a task that has moved from Celery to `@task`, but is still sent as a Celery message
+
+Code that relies on an internal of Celery or kombu says what it relies on. "Test:" then names the test in `tests/celery/`
+that fails if a new version behaves differently.
 """
 
-FEATURE = "celery"  # what each Celery job requires of its worker (see `queues/requirements.py`)
-REPORT_ENDS = "django_pgbus.contrib.celery.running.report_ends"  # the one such job that has no Celery message
-BACKUPS = "celery-errbacks"  # what the backup of an errback requires instead (see `backups.py`)
+# What a job requires of its worker. See `queues/requirements.py`.
+FEATURE = "celery"  # required by each job that has a Celery message, and by `report_ends` jobs
+BACKUPS = "celery-errbacks"  # required by backups
+
+# Jobs store these paths, so they must not change.
+REPORT_ENDS = "django_pgbus.contrib.celery.running.report_ends"
 CALL_ERRBACK = "django_pgbus.contrib.celery.running.call_errback"  # the task of a backup

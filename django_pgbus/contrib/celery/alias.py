@@ -16,7 +16,7 @@ SERIALIZER: Final = (None, None, "application/x-pgbus-transport")  # It has neit
 _lock: Final = threading.RLock()
 
 
-def _transport() -> str:
+def _load_transport() -> str:
     """Load Django's apps if nobody has. `django.setup()` would also replace the logging configuration of a script."""
     from django.apps import apps
     from django.conf import settings
@@ -29,8 +29,12 @@ def _transport() -> str:
 
 
 def register() -> None:
-    """Add the scheme to those that kombu knows."""
-    TRANSPORT_ALIASES["pgbus"] = _transport
+    """
+    Add the scheme `pgbus`. kombu calls an alias that is a function, so nothing is loaded before the first connection.
+
+    Test: test_senders.py::test_a_script_sends_from_any_thread_or_process
+    """
+    TRANSPORT_ALIASES["pgbus"] = _load_transport
 
 
 register()

@@ -1,8 +1,12 @@
 """
-Keep the call of an errback in a delayed job, its backup, so that another worker makes the call if this one is killed.
+Keep the call of an errback in a delayed job, its *backup*, so that another worker makes the call if this one is killed.
 
-The worker postpones the backup while the errback runs, and deletes it afterwards. Running the failed task again would also
-repeat the errback, but the task might then succeed and send its links as well.
+An errback is a task that Celery calls when another has failed. The worker postpones the backup while the errback runs, and
+deletes it afterwards. Running the failed task again would also repeat the errback, but the task might then succeed and send
+its links as well.
+
+A backup's arguments are the errback's name and `packed`: [body in Base64, content type, encoding]. The body is
+[args, kwargs] in the failed task's serializer. Each of the args is a pair of a kind and a value.
 """
 
 from __future__ import annotations
@@ -38,18 +42,21 @@ MAX_ATTEMPTS: Final = 5  # A low MAX_ATTEMPTS in the settings is meant for nativ
 
 def store(call: partial[Any], payload: str, queue: str, time_limit: float | None) -> int:
     """Create the backup of a call, and return its id. `payload` is that of the job whose end has led to the call."""
-    task: Any = call.func
+    errback: Any = call.func
     serializer = serialization.registry.type_to_name.get(payloads.envelope(payload)["content-type"], "json")
-    arguments = [[_packed(argument, serializer) for argument in call.args], _storable_values(call.keywords, serializer)]
-    content_type, encoding, body = serialization.dumps(arguments, serializer)
+    args = [_pack_argument(argument, serializer) for argument in call.args]
+    kwargs = _storable_values(call.keywords, serializer)
+    content_type, encoding, body = serialization.dumps([args, kwargs], serializer)
     packed = [base64.b64encode(str_to_bytes(body)).decode(), content_type, encoding]
-    around = Document(
+
+    middleware_context = context_in(payload)
+    document = Document(
         options={"sensitive": ["packed"], "timeout": time_limit, "max_attempts": MAX_ATTEMPTS},
-        context=json.dumps(context) if (context := context_in(payload)) else "",
+        context=json.dumps(middleware_context) if middleware_context else "",
     )
     job = NewJob(
         task=CALL_ERRBACK,
-        payload=around.around(json.dumps({"args": [task.name, packed], "kwargs": {}})),
+        payload=document.around(json.dumps({"args": [errback.name, packed], "kwargs": {}})),
         queue=queue,
         priority=TASK_MAX_PRIORITY,
         due=_delay(),
@@ -61,11 +68,12 @@ def store(call: partial[Any], payload: str, queue: str, time_limit: float | None
 
 
 def load(name: str, packed: list[str]) -> partial[Any]:
-    """Return the call that a backup's arguments describe."""
-    app, (body, content_type, encoding) = celery_app(), packed
+    """Return the call that a backup stands for. Raise kombu's ContentDisallowed unless the app accepts its serializer."""
+    app = celery_app()
+    body, content_type, encoding = packed
     accept = serialization.prepare_accept_content(app.conf.accept_content)
     args, kwargs = serialization.loads(base64.b64decode(body), content_type, encoding, accept=accept)
-    return partial(app.tasks[name], *(_unpacked(kind, value) for kind, value in args), **kwargs)
+    return partial(app.tasks[name], *(_unpack_argument(kind, value) for kind, value in args), **kwargs)
 
 
 @contextmanager
@@ -100,17 +108,23 @@ def _delay() -> timedelta:
     return timedelta(seconds=get_settings().VISIBILITY_TIMEOUT)
 
 
-def _packed(value: Any, serializer: str) -> tuple[str, Any]:
-    """Return the kind of an errback's argument, and a form of it that the serializer accepts."""
+def _pack_argument(value: Any, serializer: str) -> tuple[str, Any]:
+    """
+    Return the kind of an errback's argument, and a form of it that the serializer accepts.
+
+    Celery passes the failed task's `Context`, its exception and its traceback. A `Context` can be rebuilt from its public
+    attributes. Test: test_errbacks.py::test_an_errback_finishes_once
+    """
     if isinstance(value, Context):
-        return "request", _storable_values({k: v for k, v in vars(value).items() if k[:1] != "_"}, serializer)
+        attributes = {name: attribute for name, attribute in vars(value).items() if not name.startswith("_")}
+        return "request", _storable_values(attributes, serializer)
     if isinstance(value, BaseException):
         error = celery_app().backend.prepare_exception(value, serializer)
         return "error", _storable_values(error, serializer) if isinstance(error, dict) else error
     return "value", _storable(value, serializer)
 
 
-def _unpacked(kind: str, value: Any) -> Any:
+def _unpack_argument(kind: str, value: Any) -> Any:
     if kind == "error":
         return get_pickled_exception(celery_app().backend.exception_to_python(value))
     return Context(value) if kind == "request" else value

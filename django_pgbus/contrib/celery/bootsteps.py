@@ -1,4 +1,8 @@
-"""Build the bootsteps that only have an `__init__`. The others need parts of Celery's worker that `runworker` lacks."""
+"""
+Build the project's bootsteps that only have an `__init__`. The others need parts of Celery's worker that `runworker` lacks.
+
+A bootstep is a class in `app.steps`, with which a project extends `celery worker`.
+"""
 
 from __future__ import annotations
 
@@ -12,21 +16,25 @@ from kombu.utils.imports import symbol_by_name
 
 logger: Final = logging.getLogger("django_pgbus")
 
-# The methods that Celery calls after `__init__`.
+# The methods that Celery calls after `__init__`. No test notices a further one.
 LIFECYCLE: Final = ("create", "include", "start", "stop", "close", "terminate", "shutdown", "register_with_event_loop")
-_built: Final[list[Any]] = []  # Signals hold only weak references to the receivers that a step connects.
+_instances: Final[list[Any]] = []  # Signals hold only weak references to the receivers that a step connects.
 
 
 def is_built(step: Any) -> bool:
     """Return whether `runworker` builds this member of `app.steps`, which is a class or its path."""
     try:
-        return all(
-            getattr(needed_step, name, None) in (getattr(Step, name, None), getattr(StartStopStep, name, None))
-            for needed_step in _in_order([step])
-            for name in LIFECYCLE
-        )
+        return not any(map(_overrides_lifecycle, _in_order([step])))
     except (ImportError, AttributeError, ValueError):  # A path leads nowhere, or the steps require each other.
         return False
+
+
+def _overrides_lifecycle(step: Any) -> bool:
+    for name in LIFECYCLE:
+        celerys_methods = (getattr(Step, name, None), getattr(StartStopStep, name, None))
+        if getattr(step, name, None) not in celerys_methods:
+            return True
+    return False
 
 
 def build(app: Any, parent: Any) -> None:
@@ -34,7 +42,7 @@ def build(app: Any, parent: Any) -> None:
     for blueprint in ("worker", "consumer"):
         for step in _in_order(sorted(filter(is_built, app.steps[blueprint]), key=str)):
             try:
-                _built.append(step(parent))
+                _instances.append(step(parent))
             except Exception:
                 logger.exception("The bootstep %s could not be built. The worker starts without it.", step)
 

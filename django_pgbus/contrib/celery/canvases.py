@@ -1,8 +1,12 @@
 """
-Find the jobs of a chain, group or chord.
+Find the jobs of a *canvas*: a Celery chain, group or chord.
 
 A job is registered under the ids that its canvas ends in, which are those that Celery gives the caller. `root_id` would not
 do, because a task passes it on to everything that it sends.
+
+A message's `embed` holds the rest of its canvas as *signatures*: {"task", "kwargs", "options", "subtask_type"}. A nested
+canvas has its members in "kwargs", and "options" can hold a further "chain" or "chord".
+Test: test_canvas_display.py::test_the_id_of_a_canvas_and_each_member_find_all_its_jobs
 """
 
 from __future__ import annotations
@@ -26,40 +30,41 @@ def ids_in(payload: str) -> list[str]:
     if payload.endswith('"chain":null,"chord":null}}}') and '"group":null,"group_index":null' in payload:
         return []  # This spares a plain send the parsing.
     with suppress(*MALFORMED):
-        kept = payloads.envelope(payload)
-        return _valid(kept.get("canvas", ())) or ids_of(kept["headers"], kept.get("embed"))
+        envelope = payloads.envelope(payload)
+        return _storable_ids(envelope.get("canvas", ())) or ids_of(envelope["headers"], envelope.get("embed"))
     return []
 
 
 def ids_of(headers: dict[str, Any], embed: Any) -> list[str]:
-    """Return the same for a message's headers and the third part of its body."""
+    """Return what `ids_in()` does, for a message that has not been serialized yet."""
     with suppress(*MALFORMED):
-        return _valid(_following({**(embed or {}), "group_id": headers.get("group")}))
+        return _storable_ids(_ids_after({**(embed or {}), "group_id": headers.get("group")}))
     return []
 
 
 def jobs_of(ids: Sequence[str], limit: int) -> list[int]:
     """Return the newest jobs of the canvases with these ids, newest first. An id that is no canvas has none."""
-    rows = sending_sql.CANVAS_JOBS.rows(ids=_valid(ids), limit=limit) if get_settings().CELERY_APP else []
+    rows = sending_sql.CANVAS_JOBS.rows(ids=_storable_ids(ids), limit=limit) if get_settings().CELERY_APP else []
     return [row.job_id for row in rows] if any(row.is_registered for row in rows) else []
 
 
-def _valid(found: Any) -> list[str]:
-    ids = dict.fromkeys(payloads.id_text(candidate) for candidate in found if candidate)
+def _storable_ids(candidates: Any) -> list[str]:
+    ids = dict.fromkeys(payloads.id_text(candidate) for candidate in candidates if candidate)
     return list(islice((id for id in ids if len(id) <= MAX_ID_CHARACTERS and not key_problem(id)), MAX_IDS))
 
 
-def _following(options: dict[str, Any]) -> Iterator[Any]:
-    for last in filter(None, [*(options.get("chain") or ())[:1], options.get("chord")]):  # A chain is stored reversed.
-        yield from _ends(last)
+def _ids_after(options: dict[str, Any]) -> Iterator[Any]:
+    end_of_chain = (options.get("chain") or ())[:1]  # A chain is stored reversed.
+    for signature in filter(None, [*end_of_chain, options.get("chord")]):
+        yield from _final_ids(signature)
     yield options.get("group_id")
 
 
-def _ends(signature: dict[str, Any]) -> Iterator[Any]:
-    yield from _following(signature["options"])
+def _final_ids(signature: dict[str, Any]) -> Iterator[Any]:
+    yield from _ids_after(signature["options"])
     yield signature["options"].get("task_id")
     if signature.get("subtask_type") == "chord":
-        yield from _ends(signature["kwargs"]["body"])
+        yield from _final_ids(signature["kwargs"]["body"])
     elif signature.get("subtask_type") in {"chain", "group"}:
-        for last in list(signature["kwargs"]["tasks"])[-1:]:
-            yield from _ends(last)
+        for last_member in list(signature["kwargs"]["tasks"])[-1:]:
+            yield from _final_ids(last_member)

@@ -22,28 +22,28 @@ MAX_NAMES: Final = 10  # in one message
 
 def check_celery() -> Iterator[CheckMessage]:
     """Check that the Celery app loads and uses pgbus, and report the parts of its configuration that have no effect."""
-    is_named = bool(get_settings().CELERY_APP)
-    if not is_named and not str(getattr(settings, "CELERY_BROKER_URL", "")).startswith("pgbus:"):
+    has_app_setting = bool(get_settings().CELERY_APP)
+    if not has_app_setting and not str(getattr(settings, "CELERY_BROKER_URL", "")).startswith("pgbus:"):
         return
     try:
-        app, loads_tasks = (
-            lookup.load_as_worker() if is_worker() else lookup.configured_app(),
-            lookup.checks_load_tasks(),
-        )
-        failure = lookup.import_tasks() if loads_tasks else None
+        app = lookup.load_as_worker() if is_worker() else lookup.configured_app()
+        loads_tasks = lookup.checks_load_tasks()
+        import_error = lookup.import_tasks() if loads_tasks else None
         transport = transport_of(app)
     except Exception as error:
         failed_imports.watch(error)
         # Other processes may lack what only workers import, and must still be able to migrate.
-        yield _message(not_loaded(error), ERROR if is_worker() or not is_named else WARNING)
+        yield _message(not_loaded(error), ERROR if is_worker() or not has_app_setting else WARNING)
         return
-    if failure:
-        failed_imports.watch(failure)
-        yield _message(not_loaded(failure), WARNING)
+    if import_error:
+        failed_imports.watch(import_error)
+        yield _message(not_loaded(import_error), WARNING)
+
     if transport == "pgbus":
         tasks = app.tasks if loads_tasks and app.finalized else {}
-        for finding in findings(Project(app=app, tasks=tasks, has_all_tasks=loads_tasks and not failure)):
+        for finding in findings(Project(app=app, tasks=tasks, has_all_tasks=loads_tasks and not import_error)):
             if finding.is_check:
+                # A library that only this machine lacks must not stop a command that loads no tasks, such as `migrate`.
                 is_error = finding.id.startswith("pgbus.E") and (loads_tasks or not finding.is_local)
                 yield _message(finding, ERROR if is_error else WARNING)
     elif not app.conf.task_always_eager:

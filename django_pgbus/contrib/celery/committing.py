@@ -1,8 +1,16 @@
 """
-Commit the end of a Celery job: its report to the result backend, the messages that follow from it, and its outcome.
+Commit the end of a Celery job: its report, the messages that follow from it, and its outcome.
 
-If the backend reads and writes the pgbus database, or stores nothing, all three are one transaction. Any other backend
-is written first, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
+The *report* tells Celery's result backend how the task has ended. It can send messages, such as the next link of a chain,
+which are *held* until the commit. It can also call *errbacks*, the tasks that handle a failure. A *backup* is a delayed job
+that repeats such a call if this worker is killed.
+
+If the backend reads and writes the pgbus database, or stores nothing, all three are one transaction (`is_atomic`). Any
+other backend is written first, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an
+outage is over.
+
+A task without `acks_late` (`at_most_once`) goes on after losing its lease, because no other run would start it. It then
+*takes back* its job, from the queue or the dead letters.
 """
 
 from __future__ import annotations
@@ -39,137 +47,184 @@ from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 
+# It is called after the report, whose error can change the answer.
+_OutcomeGetter = Callable[[], Success | DeadLettered | None]
+
 RETRY_SECONDS: Final = 0.5
 MAX_TRIES: Final = 10  # for an error that returns although the databases answer
 
 
 class Commit:
-    """Stores the end of one run. Messages wait in `held` until then."""
+    """Stores the end of one run."""
 
     def __init__(self, delivery: Delivery, backend: Any, worker: str | None = None) -> None:
-        self.delivery, self._worker = delivery, worker
-        model = getattr(backend, "TaskModel", None)
-        self.results: str | None = model and router.db_for_write(model)  # the alias of django-celery-results
+        self.delivery = delivery
+        self._worker = worker
+
+        result_model = getattr(backend, "TaskModel", None)  # Only the backend of django-celery-results has one.
+        self.results_alias: str | None = result_model and router.db_for_write(result_model)
         # A chord reads its members' results back, and a replica cannot see those of an open transaction.
-        self._reads_own_writes = model is not None and router.db_for_read(model) == self.results
-        self.is_atomic = isinstance(backend, DisabledBackend) or (self._reads_own_writes and self.results == database())
-        self.held: list[tuple[NewJob, str]] = []
+        self._reads_own_writes = result_model is not None and router.db_for_read(result_model) == self.results_alias
+        shares_transaction = self._reads_own_writes and self.results_alias == database()
+        self.is_atomic = shares_transaction or isinstance(backend, DisabledBackend)
+
+        self.held: list[tuple[NewJob, str]] = []  # each with its Celery id
+        self.stores_at_once = False  # Messages are not held, but stored as they are sent.
+        self.may_have_sent = False  # An earlier run may have sent the same messages.
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
-        self.stays_dead = False  # The job's dead letter is final, because its report calls errbacks.
-        self.may_repeat = False  # An earlier run may have sent the same messages.
-        self.sends_at_once = False
-        self.errbacks: Errbacks | None = None  # Those that a transaction has postponed are left to the caller.
+        self.stays_dead = False  # The job must not be taken back from there, because that report calls errbacks.
+        self.errbacks: Errbacks | None = None  # The caller makes the calls that a report has postponed.
 
     def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
-        """Hold a message, or store it if `sends_at_once` is set. This is a function for `sending.intercept`."""
-        job.batch, message = self.delivery.batch, (job, str(headers["id"]))
-        if self.sends_at_once:
-            tries = itertools.count()  # The reply to an earlier try may have been lost.
-            self._patiently(lambda: self._send(*message, may_exist=bool(next(tries)) or self.may_repeat))
-        else:
-            self.held.append(message)
+        """Take over the storing of a message from `sending.send()`. This is a function for `sending.intercept`."""
+        job.batch = self.delivery.batch
+        task_id = str(headers["id"])
+        if not self.stores_at_once:
+            self.held.append((job, task_id))
+            return True
+
+        try_numbers = itertools.count()
+
+        def send() -> None:
+            is_repeated = next(try_numbers) > 0  # The reply to an earlier try may have been lost.
+            self._send(job, task_id, may_exist=is_repeated or self.may_have_sent)
+
+        self._retry_through_outages(send)
         return True
 
-    def alone(self, report: Callable[[], None]) -> None:
-        """Make a report from which nothing follows. That needs no statement of its own unless the lease is in doubt."""
+    def report_only(self, report: Callable[[], None]) -> None:
+        """Make a report from which no message follows. The completer then stores the job's outcome."""
 
-        def step() -> None:
-            is_in_doubt = self.delivery.at_most_once and self._is_in_doubt()
-            with _atomic(database()) if is_in_doubt else nullcontext():
-                if is_in_doubt and self.stays_dead:
-                    self._require_lock()
-                elif is_in_doubt:
-                    self._lock()
+        def make_report() -> None:
+            if not (self.delivery.at_most_once and self._may_have_lost_lease()):
+                report()
+                return
+            # Another worker may have failed the job as lost, so take it back first. If that is impossible, the report is
+            # still made, unless the other worker's report calls errbacks.
+            with _atomic(database()):
+                if self.stays_dead:
+                    self._lock_or_abort()
+                else:
+                    self._lock_or_take_back()
                 report()
 
-        self._patiently(step)
+        self._retry_through_outages(make_report)
 
-    def together(
-        self, report: Callable[[], None], outcome: Success | DeadLettered | None, *, keeps_part: bool = False
+    def report_and_commit(
+        self, report: Callable[[], None], outcome: Success | DeadLettered | None, *, keep_partial_report: bool = False
     ) -> None:
         """
         Make a report, and commit its messages with `outcome`. Raise `Aborted` if the job belongs to another run.
 
-        With `keeps_part`, a report that raises is not undone, because a hook must not undo the failure that it is told
-        about. The outcome is then left to the caller. A report that breaks the transaction is made again without one.
+        With `keep_partial_report`, a report that raises is not undone, because a hook must not undo the failure that it is
+        told about. Its error is raised after the commit, and the outcome is left to the caller.
         """
-        before, errors = len(self.held), list[Exception]()
-        is_own = self._reads_own_writes and self.results != database()
+        held_before = len(self.held)
+        report_errors: list[Exception] = []
 
-        def reported() -> None:
-            del self.held[before:], errors[:]
+        def make_report() -> None:
+            # An outage repeats this function, so forget what the previous try has left.
+            del self.held[held_before:]
+            report_errors.clear()
             try:
-                postpones = self.is_atomic or is_own or (self.errbacks and self.errbacks.must_finish)
-                if self.errbacks:
-                    self.errbacks.calls.clear()
-                with self.errbacks.postponed() if self.errbacks and postpones else nullcontext():
-                    report()
+                self._report_postponing_errbacks(report)
             except Exception as error:
-                if not keeps_part or is_temporary(error):
+                if not keep_partial_report or is_temporary(error):
                     raise
-                errors.append(error)
+                report_errors.append(error)
 
-        def separately() -> None:
-            with _atomic(self.results) if self.results and is_own else nullcontext():
-                reported()
+        def outcome_to_store() -> Success | DeadLettered | None:
+            return None if report_errors else outcome
 
-        def back_up() -> None:
-            if self.errbacks:
-                self.errbacks.back_up(self.delivery.queue)
-
-        def atomically() -> None:
-            reported()
-            back_up()
-
-        def commit(first: Callable[[], None] = lambda: None) -> None:
-            self._patiently(lambda: self._commit(first, lambda: None if errors else outcome))
-
-        tokens = sending.intercept.set(self.take), payloads.passes_on.set(lambda headers: True)
+        intercept_reset_token = sending.intercept.set(self.take)
+        size_reset_token = payloads.is_exempt_from_size_limit.set(lambda headers: True)
         try:
             if self.is_atomic:
                 try:
-                    commit(atomically)
+                    self._report_inside_commit(make_report, outcome_to_store)
                 except Error as error:
-                    if not (keeps_part or isinstance(error, TransactionManagementError | InternalError)):
+                    if not (keep_partial_report or isinstance(error, TransactionManagementError | InternalError)):
                         raise
-                    self.is_atomic = False  # A receiver has closed the connection, or its statement has failed.
+                    # A signal's receiver has closed the connection, or its statement has failed. That has broken the
+                    # transaction, so make the report again without one.
+                    self.is_atomic = False
             if not self.is_atomic:
-                if self._is_in_doubt():
-                    self._patiently(_atomic(database())(self._require_lock))
-                self._patiently(separately)
-                if self.sends_at_once:
-                    self._patiently(back_up)
-                    commit()
-                else:
-                    commit(back_up)
+                self._report_before_commit(make_report, outcome_to_store)
         except BaseException:
-            del self.held[before:]
+            del self.held[held_before:]
             raise
         finally:
-            self.sends_at_once = False
-            sending.intercept.reset(tokens[0])
-            payloads.passes_on.reset(tokens[1])
+            self.stores_at_once = False
+            sending.intercept.reset(intercept_reset_token)
+            payloads.is_exempt_from_size_limit.reset(size_reset_token)
         self.held.clear()
-        if errors:
-            raise errors[0]
+        if report_errors:
+            raise report_errors[0]
 
-    def _commit(self, first: Callable[[], None], outcome_of: Callable[[], Success | DeadLettered | None]) -> None:
+    def _report_inside_commit(self, make_report: Callable[[], None], get_outcome: _OutcomeGetter) -> None:
+        def report_and_store_backups() -> None:
+            make_report()
+            self._store_backups()
+
+        self._retry_through_outages(lambda: self._commit(get_outcome, first_step=report_and_store_backups))
+
+    def _report_before_commit(self, make_report: Callable[[], None], get_outcome: _OutcomeGetter) -> None:
+        def report_to_backend() -> None:
+            with (
+                _atomic(self.results_alias)
+                if self.results_alias and self._has_separate_transaction()
+                else nullcontext()
+            ):
+                make_report()
+
+        # No rollback can undo this report, so first make sure that the job is this run's.
+        if self._may_have_lost_lease():
+            self._retry_through_outages(_atomic(database())(self._lock_or_abort))
+        self._retry_through_outages(report_to_backend)
+
+        # The report sets `stores_at_once` if its messages must not wait for the outcome. Then neither must the backups.
+        if self.stores_at_once:
+            self._retry_through_outages(self._store_backups)
+            self._retry_through_outages(lambda: self._commit(get_outcome))
+        else:
+            self._retry_through_outages(lambda: self._commit(get_outcome, first_step=self._store_backups))
+
+    def _has_separate_transaction(self) -> bool:
+        """Return whether django-celery-results stores the report in a transaction on another database."""
+        return self._reads_own_writes and self.results_alias != database()
+
+    def _report_postponing_errbacks(self, report: Callable[[], None]) -> None:
+        """Postpone the errbacks if they would run inside a transaction, or before they have their backups."""
+        if not self.errbacks:
+            report()
+            return
+        self.errbacks.calls.clear()
+        must_wait = self.is_atomic or self._has_separate_transaction() or self.errbacks.need_backups
+        with self.errbacks.postponed() if must_wait else nullcontext():
+            report()
+
+    def _store_backups(self) -> None:
+        if self.errbacks:
+            self.errbacks.store_backups(self.delivery.queue)
+
+    def _commit(self, get_outcome: _OutcomeGetter, *, first_step: Callable[[], None] = lambda: None) -> None:
         delivery = self.delivery
         try:
             with _atomic(database()):
-                if not self._require_lock():
+                if not self._lock_or_abort():  # An earlier try has committed.
                     delivery.ended = True
                     return
                 transaction.on_commit(self._stop_holding, using=database())
-                first()
-                for message in self.held:
-                    self._send(*message, may_exist=self.may_repeat)
-                if isinstance(outcome := outcome_of(), Success):
+                first_step()
+                for job, task_id in self.held:
+                    self._send(job, task_id, may_exist=self.may_have_sent)
+                outcome = get_outcome()
+                if isinstance(outcome, Success):
                     end.complete_transactional(outcome)
                 elif outcome is not None:
                     self._store_failure(outcome)
                 else:
-                    self._require_lock()  # This raises if the report has aborted the transaction.
+                    self._lock_or_abort()  # Any statement raises if the report has aborted the transaction.
                 delivery.ended = outcome is not None  # The heartbeat must not report a lost lease.
         except BaseException:
             delivery.ended = False
@@ -184,22 +239,27 @@ class Commit:
 
     def _stop_holding(self) -> None:
         """Let the later commit hooks send. A task class may defer its messages to one."""
-        self.sends_at_once = True
+        self.stores_at_once = True
 
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
-        if may_exist and any(row.job_id > self.delivery.id for row in sql.JOBS.rows(task_ids=[task_id], limit=1)):
+        if may_exist and self._was_sent(task_id):
             return
-        if not isinstance(refusal := sending.store(job, task_id), Enqueued):
-            create.report_drop(job, refusal)
+        admission = sending.store(job, task_id)
+        if not isinstance(admission, Enqueued):
+            create.report_drop(job, admission)
+
+    def _was_sent(self, task_id: str) -> bool:
+        # Celery ids can be reused. A job that this one has sent is newer than it.
+        return any(row.job_id > self.delivery.id for row in sql.JOBS.rows(task_ids=[task_id], limit=1))
 
     # --- the lease ----------------------------------------------------------------------------------------
 
-    def _is_in_doubt(self) -> bool:
+    def _may_have_lost_lease(self) -> bool:
         return self.delivery.may_be_taken_over(time.monotonic())
 
-    def _require_lock(self) -> bool:
+    def _lock_or_abort(self) -> bool:
         """Lock the job. Return False if its outcome is stored, by an earlier try whose reply was lost."""
-        if self._lock():
+        if self._lock_or_take_back():
             return True
         if end.settled_before([self.delivery]):
             return False
@@ -207,58 +267,71 @@ class Commit:
         self.delivery.superseded = True
         raise timeouts.Aborted
 
-    def _lock(self) -> bool:
+    def _lock_or_take_back(self) -> bool:
         """Lock the job, and return whether it is this run's. Locks: messages, dead_letters, celery_ids."""
         delivery = self.delivery
-        claim = {"id": delivery.id, "delivery": delivery.delivery, "claimed_at": delivery.claimed_at}
-        if sql.LOCK_JOB.tuples(**claim) == [(True,)]:
+        identity = {"id": delivery.id, "delivery": delivery.delivery, "claimed_at": delivery.claimed_at}
+        if sql.LOCK_JOB.tuples(**identity) == [(True,)]:
             return True
         if not delivery.at_most_once:
             return False
         if take_back(delivery, self._worker):
             return True
-        if self.stays_dead or not sql.TAKE_BACK_DEAD.count(**_claim_of(delivery, self._worker)):
+        if self.stays_dead or not sql.TAKE_BACK_DEAD.count(**_take_back_parameters(delivery, self._worker)):
             return False
-        self.was_dead, delivery.batch = True, None  # The batch has counted the failure, as before a redrive.
+        self.was_dead = True
+        delivery.batch = None  # The batch has counted the failure, as before a redrive.
         return True
 
     # --- outages ------------------------------------------------------------------------------------------
 
-    def _patiently(self, step: Callable[[], object]) -> None:
-        """Call `step` until no outage hinders it. The task has ended, so its time limits do not run meanwhile."""
-        aliases, tries = {database(), self.results or database()}, 0
+    def _retry_through_outages(self, step: Callable[[], object]) -> None:
+        """Call `step` until it succeeds. The task has ended, so its time limits do not run meanwhile."""
+        aliases = {database(), self.results_alias or database()}
+        counted_tries = 0
         began = time.monotonic()
         with timeouts.paused():
-            for round in itertools.count():
+            for try_number in itertools.count():
                 try:
                     step()
                     return
                 except Error as error:
+                    # An enclosing transaction has failed too, and only its owner can repeat it.
                     if connections[database()].in_atomic_block or not is_temporary(error):
                         raise
                     shortages.note_failed_write(error, began)
                     if is_conflict(error):
                         continue
-                    if not round:
+                    if try_number == 0:
                         signals.database_lost.send_robust(sender=type(self), part="end of a task", exception=error)
-                    time.sleep(RETRY_SECONDS if round else 0.0)
-                    code = sqlstate(error)
-                    is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
-                    may_pass = is_outage or (is_busy(error) and time.monotonic() < began + MAX_BUSY_SECONDS)
-                    tries += all(map(_reconnects, aliases)) and not may_pass
-                    if tries >= MAX_TRIES:
+                    time.sleep(RETRY_SECONDS if try_number else 0.0)
+                    is_worth_waiting = _is_worth_waiting_for(error, began)
+                    databases_answer = all(map(_reconnects, aliases))
+                    if databases_answer and not is_worth_waiting:
+                        counted_tries += 1
+                    if counted_tries >= MAX_TRIES:
                         raise
+
+
+def _is_worth_waiting_for(error: Error, began: float) -> bool:
+    code = sqlstate(error)
+    is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
+    return is_outage or (is_busy(error) and time.monotonic() < began + MAX_BUSY_SECONDS)
 
 
 @contextmanager
 def _atomic(alias: str) -> Iterator[None]:
-    """Like `atomic()`, but tell a lost connection from a closed one, although the first error may have been caught."""
+    """
+    Like `atomic()`, but tell a lost connection from one that a signal's receiver has closed.
+
+    The block may have caught the first error, so the one that it raises can be a mere consequence.
+    """
     with transaction.atomic(using=alias), bounded(alias):
-        first = connections[alias].connection
+        session_at_start = connections[alias].connection
         try:
             yield
         except Exception as error:
-            if connections[alias].closed_in_transaction and not getattr(first, "broken", True):
+            if connections[alias].closed_in_transaction and not getattr(session_at_start, "broken", True):
                 raise TransactionManagementError("A receiver closed the connection during the transaction.") from error
             session = connections[alias].connection
             if not is_temporary(error) and (session is None or getattr(session, "closed", False)):
@@ -281,11 +354,16 @@ def _reconnects(alias: str) -> bool:
 
 def take_back(delivery: Delivery, worker: str | None) -> bool:
     """Restore the lease of a started task that no other run would start again. Locks: messages (skipping)."""
-    return bool(sql.TAKE_BACK.count(**_claim_of(delivery, worker)))
+    return bool(sql.TAKE_BACK.count(**_take_back_parameters(delivery, worker)))
 
 
-def _claim_of(delivery: Delivery, worker: str | None) -> dict[str, Any]:
-    return {name: getattr(delivery, name) for name in ("id", "delivery", "claimed_at", "attempts", "errors")} | {
+def _take_back_parameters(delivery: Delivery, worker: str | None) -> dict[str, Any]:
+    return {
+        "id": delivery.id,
+        "delivery": delivery.delivery,
+        "claimed_at": delivery.claimed_at,
+        "attempts": delivery.attempts,
+        "errors": delivery.errors,
         "task_id": payloads.task_id(delivery.payload),
         "worker": worker,
         "lease": f"{get_settings().VISIBILITY_TIMEOUT} seconds",

@@ -1,4 +1,9 @@
-"""Run a Celery message for a task that has been converted to `@task` as a native job, and replay its end for Celery."""
+"""
+Run a Celery message for a *converted* task, which has moved to `@task`, as a native job.
+
+Celery must still hear of the job's end, to store the result and continue the canvas (the chain, chord or callbacks in the
+message's `embed`). So a second job *replays* that end: it runs Celery's tracer on a stand-in for the task.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +23,7 @@ from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode_result
 from django_pgbus.jobs import constraints, operations
 from django_pgbus.jobs.outcomes import FoundJobRow
+from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.lookup import import_task
@@ -29,33 +35,49 @@ class RunnableConvertedTask(RunnableTask):
 
     def open(self, invocation: Invocation, worker: str) -> None:
         """Decode the message, and add what `enqueue()` would have stored with the job."""
-        job, app = invocation.delivery, celery_app()
-        sent = payloads.decode(job.payload, app.conf.accept_content)
-        is_first = (
-            worker and invocation.worker is None
-        )  # The arguments are also decoded for masking, and after a rollback.
-        invocation.args, invocation.kwargs, invocation.worker = sent.args, sent.kwargs, worker
-        if not is_first:
+        job = invocation.delivery
+        app = celery_app()
+        message = payloads.decode(job.payload, app.conf.accept_content)
+        # The arguments are also decoded for masking, without a worker, and again after a rollback.
+        begins_run = worker and invocation.worker is None
+        invocation.args = message.args
+        invocation.kwargs = message.kwargs
+        invocation.worker = worker
+        if not begins_run:
             return
+
         # The transaction that ends the job copies its arguments for `on_failure`, and must not unpickle them.
-        if self.has_failure_task and (payload := payloads.with_arguments(job.payload, sent)) != job.payload:
+        if self.has_failure_task and (payload := payloads.with_arguments(job.payload, message)) != job.payload:
             sql.SET_PAYLOAD.count(id=job.id, delivery=job.delivery, payload=payload)
-        if sql.IS_REVOKED.tuples(task_id=str(sent.headers["id"])) == [(True,)]:
+        if sql.IS_REVOKED.tuples(task_id=str(message.headers["id"])) == [(True,)]:
             operations.cancel([job.id])
             job.discard = True
             return
-        is_ignored = sent.headers.get("ignore_result") or app.conf.task_ignore_result
-        job.reports_success = any(sent.embed.values()) or not (is_ignored or isinstance(app.backend, DisabledBackend))
-        if limits := [limit for limit in (*(sent.headers.get("timelimit") or ()), self.policy.timeout) if limit]:
+
+        ignores_result = message.headers.get("ignore_result") or app.conf.task_ignore_result
+        has_canvas = any(message.embed.values())
+        job.reports_success = has_canvas or not (ignores_result or isinstance(app.backend, DisabledBackend))
+        self._apply_time_limits(invocation, message)
+        self._apply_task_options(job, message)
+
+    def _apply_time_limits(self, invocation: Invocation, message: payloads.Message) -> None:
+        hard_and_soft_limit = message.headers.get("timelimit") or ()
+        if limits := [limit for limit in (*hard_and_soft_limit, self.policy.timeout) if limit]:
             invocation.runnable = copy.copy(self)
             invocation.runnable.policy = replace(self.policy, timeout=min(limits))
-        is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts  # A redrive removes the deadline.
+
+    def _apply_task_options(self, job: Delivery, message: payloads.Message) -> None:
+        # A redrive keeps the errors but resets the attempts. It removes the job's deadline, which must not come back.
+        is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts
         if not is_redriven and document.options_in(job.payload).expires is None:
-            options = document.to_store(self.task, payloads.time_in(sent.headers, "eta"))
+            options = document.to_store(self.task, payloads.time_in(message.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)
-        stored = constraints.read(job.constraints)
-        if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored)):
-            job.constraints = stored.requiring(UNBOUND_RULES).text()
+
+        # The job may have been sent before the conversion, without the task's rules. Have the worker bind them. A rule
+        # that covers the backlog, such as a rate limit, applies without that.
+        stored_constraints = constraints.read(job.constraints)
+        if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored_constraints)):
+            job.constraints = stored_constraints.requiring(UNBOUND_RULES).text()
 
 
 class Replay(Task):  # type: ignore[misc]
@@ -65,21 +87,27 @@ class Replay(Task):  # type: ignore[misc]
     throws = (Exception,)  # The job has reported its failure, so Celery and Sentry must not.
 
     def __init__(self, job: FoundJobRow) -> None:
-        self.name, self.job = job.task, job
+        self.name = job.task
+        self.job = job
 
     def run(self, /, *args: Any, **kwargs: Any) -> Any:
         """Return the job's result, or raise its last error, in which secrets are already masked."""
         if self.job.state == "succeeded":
-            value, request = decode_result(self.job.result), self.request
+            value = decode_result(self.job.result)
+            request = self.request
             is_passed_on = request.chain or request.chord or request.callbacks
             if is_passed_on and isinstance(value, dict) and value.keys() == {"restarted_as"}:
                 raise WorkflowError(
                     "restart() was called in a Celery canvas, whose tasks must return their own results."
                 )
             return value
-        for error in history(self.job.errors).errors[-1:]:
-            module, _, name = error.exception_class_path.rpartition(".")
-            text = "".join(re.findall(rf"^(?:\S+\.)?{re.escape(name)}: (.*)", error.traceback, re.MULTILINE)[-1:])
+        if errors := history(self.job.errors).errors:
+            module, _, name = errors[-1].exception_class_path.rpartition(".")
+            # Only the traceback has the error's text, in its last line of the form "package.Name: text".
+            texts = re.findall(rf"^(?:\S+\.)?{re.escape(name)}: (.*)", errors[-1].traceback, re.MULTILINE)
+            text = texts[-1] if texts else ""
+            # This is the form in which Celery's backends store an exception.
+            # Test: test_converted.py::test_results_reach_a_chord_and_errors_an_errback
             raise self.backend.exception_to_python({"exc_module": module, "exc_type": name, "exc_message": [text]})
         raise RuntimeError(f"Job {self.job.id} became a dead letter without an error: {self.job.note}")
 
@@ -96,6 +124,8 @@ def replay_of(job: FoundJobRow) -> Replay | None:
     """Return the stand-in for a converted task's job, or None. Only such a job is reported when it has succeeded."""
     if job.state != "succeeded" and runnable_of(job.task) is None:
         return None
+    # `bind()` stores the app in `_app`. Reading `app` instead would bind the class to the current app.
+    # Test: test_converted.py::test_results_reach_a_chord_and_errors_an_errback
     if Replay._app is not celery_app():
         Replay.bind(celery_app())
     return Replay(job)

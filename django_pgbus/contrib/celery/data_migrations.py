@@ -20,38 +20,38 @@ from django_pgbus.postgres.tenants import in_tenant_schema
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.worker.migration_wait import has_current_schema
 
-CHUNK: Final = 100  # the most payloads that are in memory at once
+MAX_ROWS: Final = 100  # the most payloads that are in memory at once
 logger: Final = logging.getLogger("django_pgbus")
 is_running = False  # whether this process is between `pre_migrate` and `post_migrate`
-_held = 0  # by this process, and not yet released
+_held_count = 0  # in this process's current `migrate`
 
 
 def begin() -> None:
-    """Note that `migrate` has begun."""
+    """Make sends check for the job tables first, until `end()`."""
     global is_running
     is_running = True
 
 
 def end(using: str) -> None:
     """Enqueue the held messages after `migrate` on this alias, or report that they have to wait for another one."""
-    global is_running, _held
+    global is_running, _held_count
     is_running = False
-    is_ours = has_postgres() and using == database() and not in_tenant_schema(connections[using])
-    if is_ours and all(sql.TABLES.row()) and has_current_schema():
-        _release()
-    elif _held:
+    is_pgbus_schema = has_postgres() and using == database() and not in_tenant_schema(connections[using])
+    if is_pgbus_schema and all(sql.TABLES.row()) and has_current_schema():
+        _enqueue_held()
+    elif _held_count:
         logger.warning(
             "Kept the Celery tasks that migrations have sent (%d) in pgbus_celery_held, because the tables of pgbus are "
             "not up to date. `migrate --database %s` will enqueue them.",
-            _held,
+            _held_count,
             database(),
         )
-    _held = 0
+    _held_count = 0
 
 
 def hold(job: NewJob, task_id: str) -> bool:
     """Keep a job in the caller's transaction if it cannot be created yet. Return whether it was kept."""
-    global _held
+    global _held_count
     tables = sql.TABLES.row()
     if tables.has_ids and not tables.has_held and has_current_schema():  # Later messages do not overtake held ones.
         return False
@@ -60,16 +60,23 @@ def hold(job: NewJob, task_id: str) -> bool:
     sql.HOLD.count(
         task_id=task_id, task=job.task, queue=job.queue, priority=job.priority, payload=job.payload, due=job.due
     )
-    _held += 1
+    _held_count += 1
     return True
 
 
-def _release() -> None:
-    """Create the jobs that this or an earlier `migrate` has kept."""
-    unbound = Constraints(requires=frozenset({FEATURE, UNBOUND_RULES}))  # The worker binds each task's rules.
+def _enqueue_held() -> None:
+    """Create the jobs that this or an earlier `migrate` has kept, in the order in which they were sent."""
+    constraints = Constraints(requires=frozenset({FEATURE, UNBOUND_RULES}))  # The worker binds each task's rules.
     with transaction.atomic(using=database()):
-        while rows := sorted(sql.TAKE_HELD.rows(limit=CHUNK)):
-            for _, task_id, task, queue, priority, payload, due in rows:
-                job = NewJob(task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=unbound)
-                storing.store(job, task_id)
+        while rows := sql.TAKE_HELD.rows(limit=MAX_ROWS):
+            for row in sorted(rows, key=lambda row: row.number):
+                job = NewJob(
+                    task=row.task,
+                    payload=row.payload,
+                    queue=row.queue,
+                    priority=row.priority,
+                    due=row.due,
+                    constraints=constraints,
+                )
+                storing.store(job, row.task_id)
         sql.DROP_HELD.count()

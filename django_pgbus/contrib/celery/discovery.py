@@ -11,16 +11,17 @@ from celery import Celery, current_app
 
 def loaded_apps() -> dict[Any, str]:
     """Return the apps that imported modules hold, each with its path, and the current app, which shared tasks use."""
-    found: dict[Any, str] = {}
+    paths: dict[Any, str] = {}
     # Python lists a module when its import ends, so the one that creates an app precedes those that import the app.
     for name, module in list(sys.modules.items()):
         if name.partition(".")[0] not in {"celery", "django_pgbus"}:
             for attribute, value in list(getattr(module, "__dict__", {}).items()):
                 if issubclass(type(value), Celery):  # isinstance() would evaluate lazy objects.
-                    found.setdefault(value, f"{name}:{attribute}")
-    if current_app.main != "default":  # Celery creates that one if there is no other.
-        found.setdefault(current_app.loader.app, f"Celery({current_app.main!r})")
-    return found
+                    paths.setdefault(value, f"{name}:{attribute}")
+    if current_app.main != "default":  # Celery creates an app of that name if there is no other.
+        # `current_app` is a proxy, and its loader has the app itself.
+        paths.setdefault(current_app.loader.app, f"Celery({current_app.main!r})")
+    return paths
 
 
 def transport_of(app: Any) -> str:
@@ -34,12 +35,12 @@ def follows_setting(app: Any) -> bool:
     """Return whether an app would send to pgbus once CELERY_BROKER_URL says so, in the settings and the environment."""
     from django.test import override_settings
 
-    variable = os.environ.get("CELERY_BROKER_URL")
+    environment_url = os.environ.get("CELERY_BROKER_URL")
     try:
-        if variable:
+        if environment_url:
             os.environ["CELERY_BROKER_URL"] = "pgbus://"
         with override_settings(CELERY_BROKER_URL="pgbus://"):
             return transport_of(app) == "pgbus"
     finally:
-        if variable:
-            os.environ["CELERY_BROKER_URL"] = variable
+        if environment_url:
+            os.environ["CELERY_BROKER_URL"] = environment_url

@@ -1,4 +1,9 @@
-"""Show Celery jobs to operators, and find them by their Celery id."""
+"""
+Show Celery jobs to operators, and find them by their Celery id.
+
+A job's *envelope* is its stored Celery message, without the arguments. It has either "embed", with the tasks that follow
+in its canvas, or an *opaque* "body", such as a pickle, which only a worker may decode.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +32,13 @@ def describe(payload: str) -> External | None:
     if ',"celery":{"' not in payload:
         return None
     try:
-        kept = payloads.envelope(payload)
-        id = payloads.id_text(kept["headers"]["id"])
-        reprs = {name: kept["headers"].get(name) for name in ("argsrepr", "kwargsrepr")}
+        envelope = payloads.envelope(payload)
+        id = payloads.id_text(envelope["headers"]["id"])
+        reprs = {name: envelope["headers"].get(name) for name in ("argsrepr", "kwargsrepr")}
     except (LookupError, TypeError, ValueError, RecursionError):
         return None
-    return External(id, reprs if "body" in kept or options_in(payload).sensitive else None, canvases.ids_in(payload))
+    shows_reprs = "body" in envelope or options_in(payload).sensitive
+    return External(id, reprs if shows_reprs else None, canvases.ids_in(payload))
 
 
 def is_sent(constraints: str | None) -> bool:
@@ -47,46 +53,54 @@ def find_jobs(id: str, limit: int) -> list[int]:
 
 def result_of(job: Any) -> Result | None:
     """Return a finished Celery job's result from the backend, or None if the job has its own."""
-    if job.result not in {"null", sql.REPLACED} or (sent := describe(job.payload)) is None:
+    if job.result not in {"null", sql.REPLACED} or (external := describe(job.payload)) is None:
         return None
     # The value may contain the other job's secrets, which this job cannot mask.
-    if later := [id for id in find_jobs(sent.id, 1) if id > job.id]:
-        return Result(None, gettext("Job %(id)s has taken over this job's Celery ID and result.") % {"id": later[0]})
-    if (found := _stored(sent.id)) is None:
+    if newer_job_ids := [id for id in find_jobs(external.id, 1) if id > job.id]:
+        return Result(
+            None, gettext("Job %(id)s has taken over this job's Celery ID and result.") % {"id": newer_job_ids[0]}
+        )
+    if (state_and_value := _read_backend(external.id)) is None:
         return Result(None, gettext("Celery's result backend is unavailable."))
-    if found[0] != states.SUCCESS:
+    state, value = state_and_value
+    if state != states.SUCCESS:
         return Result(None, gettext("Celery has no result for this job: it was not stored, or it has expired."))
     try:
-        return Result(json.dumps(MASK if _hides_result(job) else found[1], default=str))
-    except canvases.MALFORMED:
+        return Result(json.dumps(MASK if _hides_result(job) else value, default=str))
+    except canvases.MALFORMED:  # An unreadable canvas may have secrets.
         return Result(json.dumps(MASK))
 
 
-def _stored(id: str) -> tuple[str, Any] | None:
+def _read_backend(id: str) -> tuple[str, Any] | None:
     if not get_settings().CELERY_APP:
         return None
     try:
         with transaction.atomic(using=database()):  # A query of the backend that fails must not break the page.
-            found = results.Source(configured_app()).stored(id)
-            transaction.set_rollback(found is None, using=database())
+            state_and_value = results.Source(configured_app()).stored(id)
+            transaction.set_rollback(state_and_value is None, using=database())
     except Error:
         return None
-    return found
+    return state_and_value
 
 
 def _hides_result(job: Any) -> bool:
     """Return whether the job has secrets that only a worker can decode, or passes its result to a task that has secrets."""
-    kept = payloads.envelope(job.payload)
-    if "body" in kept:
-        return bool(options_in(job.payload).sensitive or code_at(job.task, None, None).sensitive or kept.get("canvas"))
-    embed = kept["embed"]
-    return _has_secrets([(embed.get("chain") or [])[-1:], embed.get("chord"), embed.get("callbacks")])
+    envelope = payloads.envelope(job.payload)
+    if "body" in envelope:
+        return bool(
+            options_in(job.payload).sensitive or code_at(job.task, None, None).sensitive or envelope.get("canvas")
+        )
+    embed = envelope["embed"]
+    next_link = (embed.get("chain") or [])[-1:]  # A chain is stored reversed.
+    return _has_secrets([next_link, embed.get("chord"), embed.get("callbacks")])
 
 
 def _has_secrets(signatures: Any) -> bool:
+    """Search a Celery signature, which is a dict, or nested lists of them."""
     if not isinstance(signatures, dict):
         return any(map(_has_secrets, signatures or ()))
-    if signatures.get("subtask_type"):
-        return _has_secrets([signatures["kwargs"].get(part) for part in ("tasks", "header")])
-    hides = signatures["options"].get("argsrepr") or code_at(signatures["task"], None, None).sensitive
-    return bool(hides) and not signatures.get("immutable")
+    signature = signatures
+    if signature.get("subtask_type"):  # a chain, group or chord
+        return _has_secrets([signature["kwargs"].get(part) for part in ("tasks", "header")])
+    hides_arguments = signature["options"].get("argsrepr") or code_at(signature["task"], None, None).sensitive
+    return bool(hides_arguments) and not signature.get("immutable")  # An immutable signature is not given the result.

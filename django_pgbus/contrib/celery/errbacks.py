@@ -1,9 +1,10 @@
 """
 Postpone the errbacks that Celery calls directly, instead of sending them, until a task's end is committed.
 
-The result backend calls them while it stores a failure. Inside that transaction, an errback could not handle a database
-error or commit its own work, and it would run again whenever the transaction is repeated. The errbacks of a task with
-`acks_late` also get backups, which survive a kill (`backups.py`).
+An *errback* is a task that handles the failure of another. The result backend calls it while it stores the failure. Inside
+that transaction, an errback could not handle a database error or commit its own work, and it would run again whenever the
+transaction is repeated. The errbacks of a task with `acks_late` also get *backups*: delayed jobs that repeat the calls if
+the worker is killed (`backups.py`).
 """
 
 from __future__ import annotations
@@ -27,39 +28,45 @@ class Errbacks:
     """The errbacks of one task's canvas, including those of its later links and of its chord's body."""
 
     def __init__(self, request: Any, canvas: Any, payload: str) -> None:
-        self._app, self._canvas, self._payload = request.app, canvas, payload
-        self._time_limit = request.time_limits[0] or request.task.time_limit
-        self._backups: dict[partial[Any], int] = {}
-        self.must_finish = bool(request.task.acks_late)
+        self._app = request.app
+        self._canvas = canvas
+        self._payload = payload
+        hard_limit = request.time_limits[0]
+        self._time_limit = hard_limit or request.task.time_limit
+        self._backup_ids: dict[partial[Any], int] = {}
+        self.need_backups = bool(request.task.acks_late)
         self.names: set[str] = set()
         self.calls: list[partial[Any]] = []
 
     @contextmanager
     def postponed(self) -> Iterator[None]:
-        """Collect the block's calls of errbacks."""
-        self.names = set(_names_in(self._canvas, is_errback=False))
+        """Collect the block's calls of errbacks in `calls`, instead of making them."""
+        self.names = set(_errback_names(self._canvas, is_errback=False))
         for name in self.names & self._app.tasks.keys():
-            _watch(self._app.tasks[name])
-        token = _collecting.set(self)
+            _make_postponable(self._app.tasks[name])
+        reset_token = _collecting.set(self)
         try:
             yield
         finally:
-            _collecting.reset(token)
+            _collecting.reset(reset_token)
 
-    def back_up(self, queue: str) -> None:
-        """Store a backup of each postponed call, if it must finish."""
-        if self.must_finish:
-            self._backups = {call: backups.store(call, self._payload, queue, self._time_limit) for call in self.calls}
+    def store_backups(self, queue: str) -> None:
+        """Store a backup of each postponed call, in the caller's transaction if there is one."""
+        if self.need_backups:
+            self._backup_ids = {
+                call: backups.store(call, self._payload, queue, self._time_limit) for call in self.calls
+            }
 
     def call(self) -> None:
-        """Call the postponed errbacks."""
+        """Make the postponed calls, and delete the backup of each as soon as it has ended."""
         if not self.calls:
             return
-        with backups.held_back(list(self._backups.values())):
+        with backups.held_back(list(self._backup_ids.values())):
             while self.calls:
-                call_logged(errback := self.calls.pop(0))
-                if errback in self._backups:
-                    backups.delete(self._backups[errback])
+                errback = self.calls.pop(0)
+                call_logged(errback)
+                if errback in self._backup_ids:
+                    backups.delete(self._backup_ids[errback])
 
 
 def call_logged(errback: partial[Any]) -> None:
@@ -70,33 +77,41 @@ def call_logged(errback: partial[Any]) -> None:
         base.logger.exception("Errback %r raised an exception", getattr(errback.func, "name", None))
 
 
-def _names_in(part: Any, *, is_errback: bool) -> Iterator[str]:
+def _errback_names(part: Any, *, is_errback: bool) -> Iterator[str]:
+    """Search a part of a canvas, which is nested dicts and lists. `is_errback` says that it lies within an errback."""
     if isinstance(part, dict):
         if is_errback and isinstance(part.get("task"), str):
             yield part["task"]
         for key, value in part.items():
-            yield from _names_in(value, is_errback=is_errback or key in {"errbacks", "link_error"})
+            yield from _errback_names(value, is_errback=is_errback or key in {"errbacks", "link_error"})
     elif isinstance(part, list | tuple):
         for value in part:
-            yield from _names_in(value, is_errback=is_errback)
+            yield from _errback_names(value, is_errback=is_errback)
 
 
-@cache
-def _watch(task: Any) -> None:
-    def around(called: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+@cache  # Each task is wrapped only once.
+def _make_postponable(task: Any) -> None:
+    def around(called_task: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         errbacks = _collecting.get()
-        if errbacks is None or called.name not in errbacks.names or not called.request.called_directly:
+        # `called_directly` tells the backend's call from a run of the same task by the tracer.
+        # Test: test_finishing.py::test_an_errback_runs_once_and_outside_the_transaction
+        if errbacks is None or called_task.name not in errbacks.names or not called_task.request.called_directly:
             return function(*args, **kwargs)
-        return errbacks.calls.append(partial(called, *args, **kwargs))
+        return errbacks.calls.append(partial(called_task, *args, **kwargs))
 
     wrap_function(task, around)
 
 
 def wrap_function(task: Any, around: Callable[..., Any]) -> None:
-    """Pass each call of a task's function to `around`, with the task, the function and the arguments."""
+    """
+    Pass each call of a task's function to `around`, with the task, the function and the arguments.
+
+    The tracer calls the task's `__call__()` if `task_has_custom()` finds one, and otherwise its `run()`.
+    Test: test_changed_internals.py::test_a_tracer_that_bypasses_the_wrapper_continues_a_chain_once
+    """
     if not hasattr(trace, "task_has_custom"):
         raise unsupported(f"celery.app.trace lacks task_has_custom(), so {task.name} was not run")
-    if trace.task_has_custom(task, "__call__"):  # The tracer then calls that instead of run().
+    if trace.task_has_custom(task, "__call__"):
         method = type(task).__call__
         type(task).__call__ = wraps(method)(
             lambda self, /, *args, **kwargs: around(self, partial(method, self), *args, **kwargs)

@@ -27,7 +27,7 @@ class TransactionManagementError(SendError, transaction.TransactionManagementErr
 # fmt: on
 
 
-_BY_DJANGO_CLASS = {own.__bases__[1]: own for own in (SendError, *SendError.__subclasses__())}
+_BY_DJANGO_CLASS = {error_class.__bases__[1]: error_class for error_class in (SendError, *SendError.__subclasses__())}
 
 
 @contextmanager
@@ -38,8 +38,8 @@ def as_send_errors() -> Iterator[None]:
     except SendError:
         raise
     except db.Error as error:
-        own = next(_BY_DJANGO_CLASS[base] for base in type(error).__mro__ if base in _BY_DJANGO_CLASS)
-        raised = own(*error.args).with_traceback(error.__traceback__)
-        if own in {InternalError, TransactionManagementError}:
-            raised.add_note("To send a task from a transaction that has failed, pass send_at_once=True.")
-        raise raised from error.__cause__
+        error_class = next(_BY_DJANGO_CLASS[base] for base in type(error).__mro__ if base in _BY_DJANGO_CLASS)
+        send_error = error_class(*error.args).with_traceback(error.__traceback__)
+        if error_class in {InternalError, TransactionManagementError}:
+            send_error.add_note("To send a task from a transaction that has failed, pass send_at_once=True.")
+        raise send_error from error.__cause__

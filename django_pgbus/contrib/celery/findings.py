@@ -1,7 +1,9 @@
 """
 The differences that a Celery project meets on pgbus. The system checks and `pgbus celery-check` both report this list.
 
-Everything here works before the switch: on any broker, without this package's app, and without a connection.
+Each function that takes a `Project` yields the *findings* on one subject. Everything here works before the *switch* of the
+broker to `pgbus://`: on any broker, without this package's app, and without a connection. `project.sources` has the *places*
+(file and line) that a search of the source has found. A *creation* is a call of `Celery()` there.
 """
 
 from __future__ import annotations
@@ -147,16 +149,20 @@ def _broker_url(project: Project) -> Iterator[Finding]:
 
 def _result_backend(project: Project) -> Iterator[Finding]:
     app = project.app
-    given = app.backend_cls or app.conf.result_backend
+    backend_setting = app.backend_cls or app.conf.result_backend
     # A later assignment may have replaced the copy that the source shows.
-    is_copy = project.sources.copied_brokers and given and given in (app.conf.broker_url, app.conf.broker_write_url)
-    if re.match(r"rpc\b|.*\bRPCBackend$", str(given)):
+    copies_broker = (
+        project.sources.copied_brokers
+        and backend_setting
+        and backend_setting in (app.conf.broker_url, app.conf.broker_write_url)
+    )
+    if re.match(r"rpc\b|.*\bRPCBackend$", str(backend_setting)):
         yield Finding(
             id="pgbus.E021",
             message="Celery's result backend is rpc://, which needs reply queues that pgbus lacks. Results would be lost.",
             hint="Install django-celery-results and set CELERY_RESULT_BACKEND = 'django-db', or remove the setting.",
         )
-    elif str(given).startswith("pgbus:") or (is_copy and not project.has_switched):
+    elif str(backend_setting).startswith("pgbus:") or (copies_broker and not project.has_switched):
         yield Finding(
             id="pgbus.E023",
             message="Celery's result backend copies the broker's URL, but pgbus:// stores no results. Every send fails.",
@@ -164,7 +170,7 @@ def _result_backend(project: Project) -> Iterator[Finding]:
             "'django-db'.",
             names=project.sources.copied_brokers,
         )
-    elif error := _backend_error(app, given):
+    elif error := _backend_error(app, backend_setting):
         yield Finding(
             id="pgbus.E023",
             message=f"Celery's result backend cannot be loaded, so every send fails: {error}",
@@ -172,7 +178,7 @@ def _result_backend(project: Project) -> Iterator[Finding]:
             "INSTALLED_APPS.",
             is_local=True,
         )
-    elif given and given == app.conf.broker_write_url:
+    elif backend_setting and backend_setting == app.conf.broker_write_url:
         yield Finding(
             id="pgbus.I020",
             message="Celery's result backend has the same URL as the broker. It needs that server after the switch too.",
@@ -182,18 +188,20 @@ def _result_backend(project: Project) -> Iterator[Finding]:
         )
 
 
-def _backend_error(app: Any, given: Any) -> str | None:
+def _backend_error(app: Any, backend_setting: Any) -> str | None:
     try:
-        backend, url = backends.by_url(given, app.loader)
+        backend, url = backends.by_url(backend_setting, app.loader)
         if backend.__module__ in BUILT_BACKENDS:
             backend(app=app, url=url)
     except Exception as error:  # Each backend has its own errors.
+        # The error may quote a URL, so mask its user and password.
         return re.sub(r"[^\s'\"/]*@", "***@", f"{type(error).__name__}: {' '.join(str(error).split())}")
     return None
 
 
 def _routers(project: Project) -> Iterator[Finding]:
-    alias, hints = database_alias(), {}
+    alias = database_alias()
+    hints = {}
     if apps.is_installed("django_pgbus.contrib.celery"):
         hints["model"] = apps.get_model("pgbus_celery", "CeleryId")
     elif hasattr(settings, "SHARED_APPS"):  # The router of django-tenants raises for an app that is not installed.
@@ -209,45 +217,56 @@ def _routers(project: Project) -> Iterator[Finding]:
 
 
 def _other_apps(project: Project) -> Iterator[Finding]:
-    found, creations = loaded_apps() if project.tasks else {}, project.sources.creations
-    copying = {f"{creation.module}:{creation.variable}" for creation in creations if creation.copies_setting}
-    left, lacking = [], set()
-    for app, path in found.items():
+    app_paths = loaded_apps() if project.tasks else {}
+    creations = project.sources.creations
+    paths_that_copy_setting = {
+        f"{creation.module}:{creation.variable}" for creation in creations if creation.copies_setting
+    }
+    on_other_brokers = []
+    missing_tasks = set()
+    for app, path in app_paths.items():
         if app is project.app or app.conf.task_always_eager:
             continue
-        will_follow = not project.has_switched and (path in copying or follows_setting(app))
-        if transport_of(app) != "pgbus" and not will_follow:
-            left.append(f"{path} on {transport_of(app)}")
+        will_switch_too = not project.has_switched and (path in paths_that_copy_setting or follows_setting(app))
+        if transport_of(app) != "pgbus" and not will_switch_too:
+            on_other_brokers.append(f"{path} on {transport_of(app)}")
         elif app.finalized and project.has_all_tasks:
-            lacking |= app.tasks.keys() - project.tasks.keys()
-    modules = {path.partition(":")[0] for path in found.values()}
-    # These apps are created in a function, or their module is not imported.
-    unseen = [creation for creation in creations if creation.module not in modules]
-    left += [creation.place for creation in unseen if not (creation.copies_setting or creation.reads_settings)]
-    if left:
+            missing_tasks |= app.tasks.keys() - project.tasks.keys()
+
+    # Only the source shows an app that is created in a function, or whose module is not imported.
+    loaded_modules = {path.partition(":")[0] for path in app_paths.values()}
+    for creation in creations:
+        if creation.module not in loaded_modules and not (creation.copies_setting or creation.reads_settings):
+            on_other_brokers.append(creation.place)
+
+    if on_other_brokers:
         yield Finding(
             id="pgbus.W027",
             message="Another Celery app has a broker of its own. `runworker` does not receive the tasks that it sends.",
             hint="Remove its broker, and call config_from_object('django.conf:settings', namespace='CELERY') on it. If "
             "it serves another system, silence this check.",
-            names=left,
+            names=on_other_brokers,
         )
-    if lacking:
+    if missing_tasks:
         yield Finding(
             id="pgbus.W031",
             message="Another Celery app has tasks that the app of the workers lacks, so their jobs would fail.",
             hint="Declare them with @shared_task, or run workers whose PGBUS['CELERY_APP'] is that app on their queues.",
-            names=sorted(lacking),
+            names=sorted(missing_tasks),
         )
 
 
 def _settings(project: Project) -> Iterator[Finding]:
     conf = project.app.conf
-    prefix = conf.prefix or ""
-    given = {key.removeprefix(prefix).lower() for key in conf if key.islower() or (prefix and key.startswith(prefix))}
-    kind = planning.KINDS.get(planning.pool_name(conf))
-    honoured = {*(["worker_pool"] if kind else ()), *(() if kind == THREAD else planning.POOL_SETTINGS)}
-    for name in sorted((given | set(DEFAULTS)) - honoured):
+    prefix = conf.prefix or ""  # such as "CELERY_", if the app reads Django's settings
+    set_names = {
+        key.removeprefix(prefix).lower() for key in conf if key.islower() or (prefix and key.startswith(prefix))
+    }
+    pool = planning.KINDS.get(planning.pool_name(conf))  # None for a pool of the project's own
+    honoured_names = {"worker_pool"} if pool else set()
+    if pool != THREAD:
+        honoured_names.update(planning.POOL_SETTINGS)
+    for name in sorted((set_names | set(DEFAULTS)) - honoured_names):
         hint = next((hint for pattern, hint in SETTINGS.items() if re.fullmatch(pattern, name)), None)
         if hint == SETTINGS[OTHER_SETTINGS] and name not in DEFAULTS:
             continue  # Celery does not know it either, so it is the project's own.
@@ -295,19 +314,24 @@ def _transport_options(project: Project) -> Iterator[Finding]:
             blocks=False,
             is_check=False,
         )
-    if rest := sorted(options.keys() - PREFIX_OPTIONS - REDIS_ORDER_OPTIONS - {"visibility_timeout", "sep"}):
+    if other_options := sorted(options.keys() - PREFIX_OPTIONS - REDIS_ORDER_OPTIONS - {"visibility_timeout", "sep"}):
         yield Finding(
             id="pgbus.I022",
             message="Some transport options tune only the old broker.",
             hint="Remove them after the switch. DATABASES configures the connection.",
-            names=rest,
+            names=other_options,
             blocks=False,
             is_check=False,
         )
 
 
 def _routes(app: Any) -> Iterator[tuple[Any, Mapping[str, Any]]]:
-    """Yield each pattern of `task_routes` with its options. A router that is a function has no patterns."""
+    """
+    Yield each pattern of `task_routes` with its options. A router that is a function has no patterns.
+
+    Celery's `MapRoute` keeps exact names in `map`, and compiled patterns in `patterns`.
+    Test: test_checks.py::test_settings_that_would_misdirect_work_are_reported
+    """
     for route in app.amqp.routes:
         if isinstance(route, MapRoute):
             for pattern, options in (route.map | route.patterns).items():
@@ -322,8 +346,10 @@ def _beat_entries(app: Any) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
 
 
 def _priorities(project: Project) -> Iterator[Finding]:
-    app, default = project.app, project.app.conf.task_default_priority
-    if project.has_switched:  # RabbitMQ has priorities only in queues with these options.
+    app = project.app
+    default = app.conf.task_default_priority
+    if project.has_switched:
+        # The old broker is unknown. RabbitMQ has priorities only in queues with these options, so assume Redis without them.
         arguments = {name for queue in app.amqp.queues.values() for name in queue.queue_arguments or ()}
         is_redis = not (app.conf.task_queue_max_priority or arguments & {"x-max-priority", "x-queue-type"})
     else:
@@ -349,32 +375,33 @@ def _priorities(project: Project) -> Iterator[Finding]:
 
 def _tasks(project: Project) -> Iterator[Finding]:
     problems: dict[str, list[str]] = defaultdict(list)
-    batched, limited = [], []
+    batched_tasks = []
+    rate_limited_tasks = []
     for name, task in sorted(project.tasks.items()):
         if task_classes.is_batched(task):
-            batched.append(name)
+            batched_tasks.append(name)
         elif task.Strategy != task_classes.DEFAULT_STRATEGY:
             problems["A custom Strategy is not used."].append(name)
         try:
             if rate_of(task):
-                limited.append(f"{name} ({task.rate_limit})")
+                rate_limited_tasks.append(f"{name} ({task.rate_limit})")
         except ValueError as error:
             problems[str(error)].append(name)
     for problem, names in problems.items():
         yield Finding(id="pgbus.W023", message=problem, hint="Correct or remove the option.", names=names)
-    if batched:
+    if batched_tasks:
         yield Finding(
             id="pgbus.W023",
             message="Workers refuse the jobs of celery-batches, because they run each message on its own.",
             hint="Make each a plain task that takes the arguments of one call.",
-            names=batched,
+            names=batched_tasks,
         )
-    if limited:
+    if rate_limited_tasks:
         yield Finding(
             id="pgbus.I023",
             message="A rate_limit applies to all workers together, not to each.",
             hint="Multiply each rate_limit by the number of Celery workers that run the task.",
-            names=limited,
+            names=rate_limited_tasks,
             blocks=False,
             is_check=False,
         )
@@ -382,47 +409,48 @@ def _tasks(project: Project) -> Iterator[Finding]:
 
 def named_queues(app: Any, tasks: Mapping[str, Any]) -> set[str]:
     """Return Celery's names of the queues in the app's settings, routes and beat entries, and in the tasks' options."""
-    named = [*app.amqp.queues, *(options.get("queue") for _, options in _routes(app))]
-    named += [options.get("queue") for _, _, options in _beat_entries(app)]
-    named += [getattr(task, "queue", None) for task in tasks.values()]
-    return set(map(_name_of, named)) - {""}
+    names = [*app.amqp.queues, *(options.get("queue") for _, options in _routes(app))]
+    names += [options.get("queue") for _, _, options in _beat_entries(app)]
+    names += [getattr(task, "queue", None) for task in tasks.values()]
+    return set(map(_name_of, names)) - {""}
 
 
 def _queues(project: Project) -> Iterator[Finding]:
-    app, unusable = project.app, []
-    arguments: dict[str, list[str]] = defaultdict(list)
+    app = project.app
+    unusable_queues = []
+    queues_by_argument: dict[str, list[str]] = defaultdict(list)
     for name, queue in sorted(app.amqp.queues.items()):
         if isinstance(queue, Broadcast) or (queue.exchange and queue.exchange.type == "headers"):
-            unusable.append(queue.alias or name)
+            unusable_queues.append(queue.alias or name)
         for argument in sorted({*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}):
-            arguments[argument].append(name)
-    if unusable:
+            queues_by_argument[argument].append(name)
+    if unusable_queues:
         yield Finding(
             id="pgbus.W023",
             message="Sending to a Broadcast queue or headers exchange fails.",
             hint="Use a direct or topic exchange. To reach every worker, give each one a queue, and send to them all.",
-            names=unusable,
+            names=unusable_queues,
         )
-    for argument, names in arguments.items():
+    for argument, names in queues_by_argument.items():
         yield Finding(
             id="pgbus.W023",
             message=f"The queue argument {argument} has no effect.",
             hint="Remove the argument. Send with expires= to limit a wait. Failed tasks become dead letters.",
             names=names,
         )
-    encoded = []
+    encoded_names = []
     for name in sorted(named_queues(app, project.tasks)):
         try:
-            if (stored := sending.queue_name(name)) != name:
-                encoded.append(f"{name} as {stored}")
+            if (pgbus_name := sending.queue_name(name)) != name:
+                encoded_names.append(f"{name} as {pgbus_name}")
         except InvalidQueue as error:
             yield Finding(id="pgbus.W023", message=f"Sending to a queue fails: {error}", hint="Rename the queue.")
-    if encoded:
+    if encoded_names:
         yield Finding(
             id="pgbus.I024",
             message="The admin, the metrics and `runworker --queues` use an encoded name for some queues.",
             hint="Pass Celery's names to `runworker -Q`, or rename the queues.",
-            names=encoded,
+            names=encoded_names,
             blocks=False,
             is_check=False,
         )
@@ -432,20 +460,21 @@ def _foreign_tasks(project: Project) -> Iterator[Finding]:
     """Report the names that the project sends to a queue that none of its own tasks is routed to."""
     if not project.has_all_tasks:
         return
-    app, sent = project.app, set()
-    own = {app.conf.task_default_queue, *(_name_of(getattr(task, "queue", None)) for task in project.tasks.values())}
+    app = project.app
+    own_queues = {app.conf.task_default_queue}
+    own_queues.update(_name_of(getattr(task, "queue", None)) for task in project.tasks.values())
+    foreign_queues = set()
     for pattern, options in _routes(app):
         queue = _name_of(options.get("queue"))
-        if any(map(pattern.match, project.tasks)) if isinstance(pattern, re.Pattern) else pattern in project.tasks:
-            own.add(queue)
+        if _matches_any(pattern, project.tasks):
+            own_queues.add(queue)
         elif not _is_converted(pattern):
-            sent.add(queue)
-    named = [
-        *project.sources.sent_names,
-        *((task, entry_options.get("queue")) for _, task, entry_options in _beat_entries(app)),
-    ]
-    sent |= {_name_of(queue) for task, queue in named if task not in project.tasks and not _is_converted(task)}
-    if queues := sorted(sent - own - {""}):
+            foreign_queues.add(queue)
+    beat_sends = [(task, options.get("queue")) for _, task, options in _beat_entries(app)]
+    for task, destination in (*project.sources.sent_names, *beat_sends):
+        if task not in project.tasks and not _is_converted(task):
+            foreign_queues.add(_name_of(destination))
+    if queues := sorted(foreign_queues - own_queues - {""}):
         yield Finding(
             id="pgbus.W031",
             message="Some queues get only tasks that this project does not have. Another service receives those only if "
@@ -455,6 +484,10 @@ def _foreign_tasks(project: Project) -> Iterator[Finding]:
             "silence this check.",
             names=queues,
         )
+
+
+def _matches_any(pattern: str | re.Pattern[str], tasks: Mapping[str, Any]) -> bool:
+    return any(map(pattern.match, tasks)) if isinstance(pattern, re.Pattern) else pattern in tasks
 
 
 def _name_of(queue: Any) -> str:
@@ -469,14 +502,14 @@ def _is_converted(name: Any) -> bool:
 
 
 def _transactions(project: Project) -> Iterator[Finding]:
-    deferred = {name: task for name, task in sorted(project.tasks.items()) if not caller.sends_at_once(task)}
-    if locking := [name for name, task in deferred.items() if task_classes.locks_when_sent(task)]:
+    transactional_tasks = {name: task for name, task in sorted(project.tasks.items()) if not caller.sends_at_once(task)}
+    if locking_tasks := [name for name, task in transactional_tasks.items() if task_classes.locks_when_sent(task)]:
         yield Finding(
             id="pgbus.W028",
             message="Some tasks take a lock outside PostgreSQL when they are sent. A rollback drops the send but keeps "
             "the lock, and later sends are then skipped as duplicates.",
             hint="Set send_at_once = True on these tasks or their base class, or PGBUS['CELERY_SEND_AT_ONCE'] = True.",
-            names=locking,
+            names=locking_tasks,
         )
     places = [*project.sources.sends_in_transactions]
     if connections[database_alias()].settings_dict.get("ATOMIC_REQUESTS"):
@@ -539,13 +572,15 @@ def _serializers(project: Project) -> Iterator[Finding]:
 
 def _extensions(project: Project) -> Iterator[Finding]:
     steps = [step for steps in project.app.steps.values() for step in steps] if project.tasks else []
-    found = {f"The bootstep {getattr(step, 'name', step)}" for step in steps if not bootsteps.is_built(step)}
+    extensions = {f"The bootstep {getattr(step, 'name', step)}" for step in steps if not bootsteps.is_built(step)}
+    # A signal's `receivers` are pairs of a key and a function, or a weak reference to it.
+    # Test: test_checks.py::test_bootsteps_and_unsent_signals_are_reported
     for name in filter(re.compile(UNSENT_SIGNALS).fullmatch, signals.__all__):
         for _, receiver in getattr(signals, name).receivers:
             function = receiver() if isinstance(receiver, weakref.ref) else receiver
             if function and not (module := getattr(function, "__module__", "")).startswith("celery."):
-                found.add(f"The receiver of {name} in {module}")
-    for extension in sorted(found):
+                extensions.add(f"The receiver of {name} in {module}")
+    for extension in sorted(extensions):
         yield Finding(
             id="pgbus.W024",
             message=f"{extension} does not run in `runworker`.",
@@ -574,19 +609,22 @@ def _control(project: Project) -> Iterator[Finding]:
 
 def _settings_module(project: Project) -> Iterator[Finding]:
     """Report settings that the app's module chooses. `runworker` has loaded its settings before it imports that module."""
-    choices, current = project.sources.settings_choices, project.sources.settings_module
-    usual = {choice.settings for choice in choices if choice.module == "manage"} or {current}
+    choices = project.sources.settings_choices  # the statements that set DJANGO_SETTINGS_MODULE
+    current = project.sources.settings_module
+    manage_py_settings = {choice.settings for choice in choices if choice.module == "manage"} or {current}
     # If this command has other settings than its program would choose, the environment overrides every default.
     if project.sources.has_manage_py:
-        is_overridden = current not in usual
+        is_overridden = current not in manage_py_settings
     else:
         is_overridden = all(choice.settings != current for choice in choices)
-    path = (get_settings().CELERY_APP or "").replace(":", ".")
-    creators = {creation.module for creation in project.sources.creations}
+    app_path = (get_settings().CELERY_APP or "").replace(":", ".")
+    creating_modules = {creation.module for creation in project.sources.creations}
     for choice in choices:
-        is_of_app = choice.module in creators or f"{path}.celery.".startswith(f"{choice.module}.")
+        # `celery -A proj` imports `proj`, and then `proj.celery`.
+        is_of_app = choice.module in creating_modules or f"{app_path}.celery.".startswith(f"{choice.module}.")
+        # Whether `celery worker` gets other settings than this command has.
         differs = choice.settings != current and not (is_overridden and choice.is_default)
-        if is_of_app and (choice.settings not in usual or (differs and not choice.is_default)):
+        if is_of_app and (choice.settings not in manage_py_settings or (differs and not choice.is_default)):
             yield Finding(
                 id="pgbus.W035",
                 message=f"The module of the Celery app chooses the settings {choice.settings}, but `runworker` uses those "
@@ -602,7 +640,7 @@ def _settings_module(project: Project) -> Iterator[Finding]:
 def _broker_clients(project: Project) -> Iterator[Finding]:
     places = [*project.sources.broker_clients]
     if project.sources.read_keys:
-        keys = {"unacked", "unacked_index", *named_queues(project.app, project.tasks)}
+        keys = {"unacked", "unacked_index", *named_queues(project.app, project.tasks)}  # those of kombu in Redis
         places += [place for place, key in project.sources.read_keys if key in keys]
     if places:
         yield Finding(

@@ -22,8 +22,8 @@ def queues() -> set[str]:
     if not get_settings().CELERY_APP:
         return set()
     app = celery_app()
-    found = set()
+    names = set()
     for name in named_queues(app, app.tasks):
         with contextlib.suppress(InvalidQueue):  # The system checks report it.
-            found.add(sending.queue_name(name))
-    return found
+            names.add(sending.queue_name(name))
+    return names

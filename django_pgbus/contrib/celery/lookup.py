@@ -1,4 +1,9 @@
-"""Find the project's Celery app, load its tasks, and find them by their Celery names."""
+"""
+Find the project's Celery app, load its tasks, and find them by their Celery names.
+
+A worker loads the app as `celery worker` does, and fails with it. Any other process imports what it can, because it may
+lack libraries that only workers have. To *finalize* an app is to create the tasks that its decorators have declared.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +43,8 @@ logger: Final = logging.getLogger("django_pgbus")
 
 _lock: Final = InterruptSafeLock()
 _find_app: Final = cache(find_app)
-# By app. Each is entered before the imports, because a task module or a check may ask for the app.
-_failures: Final[dict[Any, BaseException | None]] = {}
+# An app is entered in these before its imports, because a task module or a check may ask for the app.
+_import_errors: Final[dict[Any, BaseException | None]] = {}
 _loaded_as_worker: Final[set[Any]] = set()
 
 
@@ -58,7 +63,7 @@ def celery_app() -> Any:
             return app
         if is_worker():
             return load_as_worker()
-        if app not in _failures and (error := import_tasks()):
+        if app not in _import_errors and (error := import_tasks()):
             logger.warning("Some Celery tasks are unknown in this process, because an import failed: %r", error)
     return app
 
@@ -69,11 +74,14 @@ def load_as_worker(app: Any = None) -> Any:
 
     `app` is a Celery app, or what you pass to `celery -A`. It defaults to the configured one.
     """
-    app = configured_app() if app is None else _find_app(app) if isinstance(app, str) else app
+    if app is None:
+        app = configured_app()
+    elif isinstance(app, str):
+        app = _find_app(app)
     with _lock:
         if app not in _loaded_as_worker:
             _loaded_as_worker.add(app)
-            _failures[app] = None
+            _import_errors[app] = None
             try:
                 _run_foreign_checks()
                 with _without_django_setup():
@@ -81,8 +89,8 @@ def load_as_worker(app: Any = None) -> Any:
                 app.finalize()
             except BaseException:
                 _loaded_as_worker.remove(app)
-                del _failures[app]
-                app.loader.worker_initialized = False
+                del _import_errors[app]
+                app.loader.worker_initialized = False  # Otherwise `init_worker()` would do nothing the next time.
                 raise
     return app
 
@@ -91,24 +99,24 @@ def import_tasks() -> BaseException | None:
     """Import, once, the task modules that this process can import. Return the error that would stop a worker here."""
     app = configured_app()
     with _lock:
-        if app not in _failures:
-            _failures[app] = None
+        if app not in _import_errors:
+            _import_errors[app] = None
             if apps.ready:  # Any earlier, the URLconf would miss the admin's models.
                 with contextlib.suppress(Exception):  # Django reports a broken URLconf itself.
                     import_module(settings.ROOT_URLCONF)
-            current = app_or_default()
-            _failures[app] = _import_what_is_possible(app)
-            current.set_current()  # A module may create another app, which would then send this thread's shared tasks.
-        return _failures[app]
+            previous_app = app_or_default()
+            _import_errors[app] = _import_what_is_possible(app)
+            previous_app.set_current()  # A module may create another app, which would then send this thread's shared tasks.
+        return _import_errors[app]
 
 
 def _import_what_is_possible(app: Any) -> BaseException | None:
-    failure = None
+    first_error = None
     try:
         with _without_django_setup():
             app.loader.import_default_modules()
     except (Exception, SystemExit) as error:  # Celery stops at the first module that fails.
-        failure = error
+        first_error = error
         autodiscover(["tasks"], send_signal=False)
         for module in app.loader.default_modules:
             with contextlib.suppress(Exception, SystemExit):
@@ -116,8 +124,8 @@ def _import_what_is_possible(app: Any) -> BaseException | None:
     try:
         app.finalize()
     except Exception as error:
-        return failure or error
-    return failure
+        return first_error or error
+    return first_error
 
 
 def checks_load_tasks() -> bool:
@@ -125,7 +133,9 @@ def checks_load_tasks() -> bool:
     if is_worker():
         return True
     program = Path("".join(sys.argv[:1]))
-    return checks_import_tasks() and (program.parent if program.stem == "__main__" else program).stem != "celery"
+    if program.stem == "__main__":  # as with `python -m celery`
+        program = program.parent
+    return checks_import_tasks() and program.stem != "celery"
 
 
 def _run_foreign_checks() -> None:
@@ -134,31 +144,38 @@ def _run_foreign_checks() -> None:
 
     Those of pgbus are left out. They read the tasks, which would finalize the app before the imports.
     """
-    for check in () if os.environ.get("CELERY_SKIP_CHECKS") else registry.get_checks():
+    if os.environ.get("CELERY_SKIP_CHECKS"):
+        return
+    for check in registry.get_checks():
         if getattr(check, "__module__", "").partition(".")[0] != "django_pgbus":
-            alone = CheckRegistry()
-            alone.register(check, *check.tags)
+            single_check_registry = CheckRegistry()
+            single_check_registry.register(check, *check.tags)
             try:
-                alone.run_checks()
+                single_check_registry.run_checks()
             except Exception as error:  # The command stops for this error, unless it was told to skip the checks.
                 logger.warning("A system check failed, so Celery tasks that it would import are unknown: %r", error)
 
 
 @contextlib.contextmanager
 def _without_django_setup() -> Iterator[None]:
-    """Keep Celery's fixups from calling `django.setup()` again. That applies LOGGING again, which can disable loggers."""
+    """
+    Keep Celery's Django support from calling `django.setup()` again. That applies LOGGING again, which can disable loggers.
+
+    A `DjangoFixup` receives the signal `import_modules`, and makes that call in `worker_fixup.validate_models()`.
+    Test: test_startup.py::test_only_a_worker_needs_the_workers_imports
+    """
     receivers = (
         reference() if isinstance(reference, weakref.ref) else reference
         for _, reference in list(signals.import_modules.receivers)
     )
     owners = (getattr(receiver, "__self__", None) for receiver in receivers)
-    before = {owner: owner.worker_fixup for owner in owners if isinstance(owner, DjangoFixup)}
-    for fixup in before:
+    original_fixups = {owner: owner.worker_fixup for owner in owners if isinstance(owner, DjangoFixup)}
+    for fixup in original_fixups:
         fixup.worker_fixup = SimpleNamespace(validate_models=lambda: None)
     try:
         yield
     finally:
-        for fixup, original in before.items():
+        for fixup, original in original_fixups.items():
             fixup.worker_fixup = original
 
 
@@ -179,15 +196,15 @@ class CeleryTask(PgbusTask):
 
     @property
     def module_path(self) -> str:
-        """Return the Celery name."""
+        """The name under which jobs store this task, which in Celery need not be a path."""
         return self.celery_name
 
 
 def find_task(name: str) -> CeleryTask | None:
     """Return the Celery task with this name, or else at this dotted path, or None."""
     tasks = celery_app().tasks if get_settings().CELERY_APP else {}
-    at_path = (task for task in list(tasks.values()) if f"{task.__module__}.{type(task).__name__}" == name)
-    if (task := tasks.get(name) or next(at_path, None)) is None:
+    tasks_at_path = (task for task in list(tasks.values()) if f"{task.__module__}.{type(task).__name__}" == name)
+    if (task := tasks.get(name) or next(tasks_at_path, None)) is None:
         return None
     return CeleryTask(
         celery_name=name,
@@ -207,8 +224,8 @@ def rate_of(task: Any) -> Rate | None:
     try:
         if not limit or task.app.conf.worker_disable_rate_limits or not (per_second := rate(limit)):
             return None
-        to = math.ceil(float(str(limit).partition("/")[0]))  # "0.5/s" becomes 1 in 2 seconds.
-        if not (rule := Rate(to=to, per=round(to / per_second, 6))).problem():
+        job_count = math.ceil(float(str(limit).partition("/")[0]))  # "0.5/s" becomes 1 in 2 seconds.
+        if not (rule := Rate(to=job_count, per=round(job_count / per_second, 6))).problem():
             return rule
     except (ArithmeticError, KeyError, TypeError, ValueError):
         pass

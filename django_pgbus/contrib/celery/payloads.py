@@ -3,8 +3,13 @@ Convert between a kombu message and a job's payload.
 
     {"args":[1],"kwargs":{},"celery":{"headers":{},"properties":{},"content-type":"application/json","embed":{}}}
 
-`embed` is the canvas. A body that is not storable JSON is kept in Base64 as "body" instead, with empty arguments. Only
-`decode()` deserialises it, and only a worker may call that. "canvas" then has the ids that `canvases.py` needs.
+The member "celery" is the *envelope*, and `fields` are its members. A message's body is (args, kwargs, embed), where `embed`
+holds the tasks that follow in its canvas. A body that is not storable JSON is *opaque*: it is kept in Base64 as "body", in
+place of "embed", and the arguments are empty. Only `decode()` deserialises it, and only a worker may call that. "canvas"
+then has the ids that `canvases.py` needs.
+
+kombu's JSON (`typed_json`) writes a value such as a UUID as {"__type__": "uuid", "__value__": ...}.
+Test: test_sending.py::test_typed_values_are_stored_as_for_any_task
 """
 
 from __future__ import annotations
@@ -29,8 +34,11 @@ SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus s
 # the arguments and the canvas each have the whole limit.
 MAX_BODY_RATIO: Final = 16
 HIDDEN_REPRS: Final = {"argsrepr": "(...)", "kwargsrepr": "{...}"}
-# A function that says, given a message's headers, whether the worker itself is passing that message on.
-passes_on: Final[ContextVar[Callable[[dict[str, Any]], bool] | None]] = ContextVar("pgbus_passes_on", default=None)
+# A function that is given a message's headers. It exempts the messages that the worker itself passes on, such as a chain's
+# next link. No caller could handle the error, and the work that has produced the arguments is already done.
+is_exempt_from_size_limit: Final[ContextVar[Callable[[dict[str, Any]], bool] | None]] = ContextVar(
+    "pgbus_passes_on", default=None
+)
 
 
 class Message(NamedTuple):
@@ -45,22 +53,22 @@ class Message(NamedTuple):
 
 def encode(message: dict[str, Any]) -> str:
     """Return the payload for a task message. Raises InvalidPayload if it cannot be stored."""
-    is_passed_on = passes_on.get()
-    # No caller could handle the error, and the work that has produced the arguments is already done.
-    with arguments.any_size() if is_passed_on and is_passed_on(message["headers"]) else nullcontext():
+    is_exempt = is_exempt_from_size_limit.get()
+    with arguments.any_size() if is_exempt and is_exempt(message["headers"]) else nullcontext():
         return _encode(message)
 
 
 def _encode(message: dict[str, Any]) -> str:
-    kept = json.loads(typed_json.dumps({key: value for key, value in message.items() if key != "body"}))
-    for name in {"argsrepr", "kwargsrepr"} & kept["headers"].keys():
-        if isinstance(text := kept["headers"][name], str):  # Celery's reprs keep characters that PostgreSQL refuses.
-            kept["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
+    fields = json.loads(typed_json.dumps({key: value for key, value in message.items() if key != "body"}))
+    for name in {"argsrepr", "kwargsrepr"} & fields["headers"].keys():
+        if isinstance(text := fields["headers"][name], str):  # Celery's reprs keep characters that PostgreSQL refuses.
+            fields["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
     if message["content-type"] == "application/json":
         with suppress(ValueError, TypeError):  # The body has a value such as NaN, or fits only when it is compressed.
-            args, kwargs, embed = json.loads(_bounded(_body(message)), object_hook=_shared_type)
-            return _stored(args, kwargs, kept | {"embed": json.loads(typed_json.dumps(embed))})
-    return _stored([], {}, kept | {"body": base64.b64encode(str_to_bytes(_bounded(message["body"]))).decode()})
+            args, kwargs, embed = json.loads(_bounded(_decompressed_body(message)), object_hook=_decode_shared_type)
+            return _payload_of(args, kwargs, fields | {"embed": json.loads(typed_json.dumps(embed))})
+    opaque_body = base64.b64encode(str_to_bytes(_bounded(message["body"]))).decode()
+    return _payload_of([], {}, fields | {"body": opaque_body})
 
 
 def envelope(payload: str) -> dict[str, Any]:
@@ -69,37 +77,41 @@ def envelope(payload: str) -> dict[str, Any]:
 
 
 def task_id(payload: str) -> str:
-    """Return the message's Celery id as text."""
+    """Return the Celery id of a job. Raise LookupError if its payload has no Celery message."""
     return id_text(envelope(payload)["headers"]["id"])
 
 
-def id_text(found: Any) -> str:
+def id_text(stored_id: Any) -> str:
     """Return a stored id as text. The sender may have given a UUID, which is stored with its type."""
-    return str(_shared_type(found) if isinstance(found, dict) else found)
+    return str(_decode_shared_type(stored_id) if isinstance(stored_id, dict) else stored_id)
 
 
 def decode(payload: str, accept: Any) -> Message:
     """Return the stored message. Raises kombu's ContentDisallowed if `accept`, Celery's `accept_content`, forbids it."""
     document = json.loads(payload)
-    kept = dict(document.get("celery", {}))
-    if "body" in kept:
-        body = _body(kept | {"body": base64.b64decode(kept["body"])})
+    fields = dict(document.get("celery", {}))
+    if "body" in fields:
+        body = _decompressed_body(fields | {"body": base64.b64decode(fields["body"])})
     else:  # The project may have registered its own decoder for JSON.
-        body = typed_json.dumps([*arguments.arguments_in(document), kept["embed"]])
+        body = typed_json.dumps([*arguments.arguments_in(document), fields["embed"]])
     accept = serialization.prepare_accept_content(accept)
-    args, kwargs, embed = serialization.loads(body, kept["content-type"], kept["content-encoding"], accept=accept)
-    options = [kept["headers"], kept["properties"]]
-    return Message(
-        args, kwargs, embed or {}, *(typed_json.loads(json.dumps(options)) if "__type__" in payload else options)
-    )
+    args, kwargs, embed = serialization.loads(body, fields["content-type"], fields["content-encoding"], accept=accept)
+    headers = fields["headers"]
+    properties = fields["properties"]
+    if "__type__" in payload:
+        headers, properties = typed_json.loads(json.dumps([headers, properties]))
+    return Message(args, kwargs, embed or {}, headers, properties)
 
 
-def with_arguments(payload: str, sent: Message) -> str:
+def with_arguments(payload: str, message: Message) -> str:
     """Return the payload with the arguments of its Base64 body filled in. Raises InvalidPayload if they cannot be stored."""
     if "body" not in envelope(payload) or any(arguments.decode(payload)):
         return payload
     with arguments.any_size():
-        return payload.replace(arguments.encode([], {})[1:-1], arguments.encode(sent.args, sent.kwargs)[1:-1], 1)
+        # Without its braces, each text is the part `"args":[...],"kwargs":{...}` of a payload.
+        empty_arguments = arguments.encode([], {})[1:-1]
+        decoded_arguments = arguments.encode(message.args, message.kwargs)[1:-1]
+        return payload.replace(empty_arguments, decoded_arguments, 1)
 
 
 def delivery_info(headers: dict[str, Any], properties: dict[str, Any], delivery: int) -> dict[str, Any]:
@@ -119,15 +131,15 @@ def _bounded(body: Any) -> Any:
     return body
 
 
-def _stored(args: Any, kwargs: Any, kept: dict[str, Any]) -> str:
-    member = arguments.encode_value(kept, "message", "The Celery message takes")
-    return f'{arguments.encode(args, kwargs)[:-1]},"celery":{member}}}'
+def _payload_of(args: Any, kwargs: Any, fields: dict[str, Any]) -> str:
+    envelope_text = arguments.encode_value(fields, "message", "The Celery message takes")
+    return f'{arguments.encode(args, kwargs)[:-1]},"celery":{envelope_text}}}'
 
 
-def _shared_type(found: dict[str, Any]) -> Any:
-    return typed_json.object_hook(found) if found.get("__type__") in SHARED_TYPES else found
+def _decode_shared_type(value: dict[str, Any]) -> Any:
+    return typed_json.object_hook(value) if value.get("__type__") in SHARED_TYPES else value
 
 
-def _body(message: dict[str, Any]) -> Any:
+def _decompressed_body(message: dict[str, Any]) -> Any:
     method = message["headers"].get("compression")
     return compression.decompress(message["body"], method) if method else message["body"]

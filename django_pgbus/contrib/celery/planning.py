@@ -21,13 +21,13 @@ queue_name: Final = sending.queue_name
 
 def pool_name(conf: Any) -> str:
     """Return the short name of `worker_pool`, which may be an alias, a class or its path."""
-    given = conf.worker_pool or "prefork"
-    path = given if isinstance(given, str) else given.__module__
+    setting = conf.worker_pool or "prefork"
+    path = setting if isinstance(setting, str) else setting.__module__
     return path.removeprefix("celery.concurrency.").replace(":", ".").partition(".")[0]
 
 
 def chosen_pool(option: str | None) -> str:
-    """Return where Celery's tasks run. As in Celery, the option `--pool` overrides `worker_pool`."""
+    """Return THREAD or PROCESS for Celery's tasks. As in Celery, the option `--pool` overrides `worker_pool`."""
     return KINDS.get(option or pool_name(celery_app().conf), PROCESS)
 
 
@@ -40,9 +40,16 @@ def pool_defaults(option: str | None) -> PoolDefaults | None:
     if chosen_pool(option) == THREAD:
         return None
     app = celery_app()
-    children, jobs, kibibytes = (_count(app.conf, name) for name in POOL_SETTINGS)
+    children = _count(app.conf, "worker_concurrency")
+    max_jobs = _count(app.conf, "worker_max_tasks_per_child")
+    max_kibibytes = _count(app.conf, "worker_max_memory_per_child")
     is_solo = option is None and pool_name(app.conf) == "solo"
-    return PoolDefaults(frozenset(app.tasks), 1 if is_solo else children, jobs, kibibytes and kibibytes << 10)
+    return PoolDefaults(
+        tasks=frozenset(app.tasks),
+        children=1 if is_solo else children,
+        max_jobs=max_jobs,
+        max_memory=max_kibibytes * 1024 if max_kibibytes else None,
+    )
 
 
 def _count(conf: Any, name: str) -> int | None:

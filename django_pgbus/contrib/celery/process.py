@@ -1,4 +1,9 @@
-"""Prepare a worker process for Celery's tasks, and send Celery's worker signals."""
+"""
+Prepare a worker process for Celery's tasks, and send the signals that `celery worker` sends at each stage of its life.
+
+Celery's tasks run either in the worker process's threads or in its children. The `plan` is the process's configuration,
+which is None outside `runworker`. Celery's *join flag* makes `result.get()` raise inside a task, where it could deadlock.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ from django_pgbus.worker import stages
 
 SLEEP_SLICE_SECONDS: Final = 0.1
 PREDECESSOR_SECONDS: Final = 12.0  # The worker process kills a child that takes ten seconds to exit.
-_sleep: Final = time.sleep
+_sleep_at_import: Final = time.sleep
 _join_will_block: Final = ContextVar("pgbus_celery_join_will_block", default=True)
 
 
@@ -57,16 +62,19 @@ worker: Final = Worker()
 
 
 def pool() -> str:
-    """Return where Celery's tasks run."""
+    """Return THREAD or PROCESS for Celery's tasks."""
     plan = stages.Current.plan
-    return THREAD if plan and plan.reload else chosen_pool(plan.given_pool if plan else None)
+    if plan and plan.reload:  # A worker with --reload has no children.
+        return THREAD
+    return chosen_pool(plan.given_pool if plan else None)
 
 
 def on_stage(stage: str, name: str) -> None:
     """Send the signals for a stage of the worker process called `name`. `worker/stages.py` describes the stages."""
     if not get_settings().CELERY_APP:
         return
-    worker.app, worker.hostname = celery_app(), node_name(name)  # At "loading", this imports the tasks.
+    worker.app = celery_app()  # At "loading", this imports the tasks.
+    worker.hostname = node_name(name)
     if stage == "starting":
         _start()
     elif stage == "child_started":
@@ -83,53 +91,76 @@ def on_stage(stage: str, name: str) -> None:
 
 
 def _start() -> None:
-    """Do what `celery worker` does between loading the app and starting its pool, in the same order."""
-    app, plan = worker.app, stages.Current.plan
+    """
+    Do what `celery worker` does between loading the app and starting its pool, in the same order.
+
+    Projects' receivers rely on that order. It is copied from Celery's source, and no test notices if Celery changes it.
+    """
+    app = worker.app
+    plan = stages.Current.plan
+
+    # Receivers read these attributes from the sender of the signals.
     worker.pool_cls = concurrency.get_implementation("threads" if pool() == THREAD else "prefork")
     if plan:
         worker.concurrency = sum(group.threads if pool() == THREAD else group.children for group in plan.queue_groups)
-    level = (plan and plan.log_level) or logging.INFO
-    given_level = plan.given_log_level if plan else None
-    worker.loglevel = given_level or logs.celery_level(level)
+    worker_level = (plan and plan.log_level) or logging.INFO
+    option_level = plan.given_log_level if plan else None  # `-l`
+    worker.loglevel = option_level or logs.celery_level(worker_level)
+
     patches.install(patches.When.CELERY_WORKER)
     if pool() == THREAD:
         _patch_for_threads()
-    trace.setup_worker_optimizations(app, worker.hostname)
+    trace.setup_worker_optimizations(app, worker.hostname)  # It makes the app the current one of every thread.
+
     signals.celeryd_init.send(worker.hostname, instance=worker, conf=app.conf, options=worker.options)
     signals.worker_init.send(worker)
+    # Load the result backend now. Otherwise each child would import it within the time limit of its first task.
     with contextlib.suppress(Exception):  # Each task reports a backend that cannot be loaded.
-        app.backend  # noqa: B018  (Otherwise each child would import it within the time limit of its first task.)
-    logs.set_up(app, level, worker.hostname, given_level)
+        app.backend  # noqa: B018
+    logs.set_up(app, worker_level, worker.hostname, option_level)
     bootsteps.build(app, worker)
     signals.celeryd_after_setup.send(worker.hostname, instance=worker, conf=app.conf)
-    if pool() == THREAD:
+
+    if pool() == THREAD:  # This process runs the tasks itself, so it also does what each of Celery's children would.
         _prepare_for_tasks()
     else:
-        signals.worker_before_create_process.send(worker)  # Once is enough, because every child copies this state.
+        # Celery sends this before each fork. Once is enough, because every child copies this state.
+        signals.worker_before_create_process.send(worker)
 
 
 def _patch_for_threads() -> None:
-    unpatched = (_sleep, time.sleep)  # They differ if another library has wrapped the function in the meantime.
+    """Install the replacements at the end of this module, also where a task's module has imported `sleep` by name."""
+    # These differ if another library has wrapped the function in the meantime.
+    unpatched_sleeps = (_sleep_at_import, time.sleep)
     patches.install(patches.When.CELERY_THREADS)
     for module in filter(None, (sys.modules.get(task.__module__) for task in worker.app.tasks.values())):
-        if any(vars(module).get("sleep") is sleep for sleep in unpatched):  # It ran `from time import sleep` earlier.
+        if any(vars(module).get("sleep") is sleep for sleep in unpatched_sleeps):
             vars(module)["sleep"] = time.sleep
 
 
 def _start_child() -> None:
     # Projects choose a GPU or a port by the index, and Celery's log format shows the name.
-    own, index = current_process(), stages.Current.child_index
-    own.index, own.name = index, f"ForkPoolWorker-{index + 1}"
-    multiprocessing.current_process().name = own.name  # `logging` asks the standard library.
-    with contextlib.suppress(OSError):  # The child that had the index holds on to them until it has exited.
-        deadline = time.monotonic() + PREDECESSOR_SECONDS
-        while stages.Current.predecessor and time.monotonic() < deadline:
-            os.kill(stages.Current.predecessor, 0)
-            time.sleep(0.005)
+    index = stages.Current.child_index
+    billiard_process = current_process()
+    billiard_process.index = index
+    billiard_process.name = f"ForkPoolWorker-{index + 1}"
+    multiprocessing.current_process().name = billiard_process.name  # `logging` asks the standard library.
+    _wait_for_predecessor()
     _prepare_for_tasks()
 
 
+def _wait_for_predecessor() -> None:
+    """Wait for the exit of the child that had this index, because it may still hold the index's GPU or port."""
+    deadline = time.monotonic() + PREDECESSOR_SECONDS
+    with contextlib.suppress(OSError):
+        while stages.Current.predecessor and time.monotonic() < deadline:
+            os.kill(stages.Current.predecessor, 0)  # Signal 0 does nothing, but raises once the process is gone.
+            time.sleep(0.005)
+
+
 def _prepare_for_tasks() -> None:
+    # Only Celery's pools set the join flag, and it has no public setter.
+    # Test: test_workers.py::test_limits_and_termination_interrupt_only_their_own_task
     _state._set_task_join_will_block(True)
     worker.app.loader.init_worker_process()
     signals.worker_process_init.send(worker.hostname)
@@ -142,8 +173,8 @@ def sleep_in_slices(sleep: Callable[..., Any]) -> Callable[..., Any]:
     """Return a `sleep()` that a time limit can interrupt inside a Celery task."""
 
     def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if args and sending.intercept.get() is not None:
-            seconds, rest = args[0], args[1:]
+        if args and sending.intercept.get() is not None:  # The run of a Celery task sets it.
+            seconds, *rest = args
             until = time.monotonic() + seconds
             while seconds > SLEEP_SLICE_SECONDS:
                 sleep(SLEEP_SLICE_SECONDS, *rest, **kwargs)
@@ -155,15 +186,15 @@ def sleep_in_slices(sleep: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def skip_fixup(install: object) -> Callable[..., Any]:
-    """Return an `install()` that connects none of the fixup's receivers."""
+    """Replace `DjangoWorkerFixup.install()`, whose receivers would close every connection before and after each task."""
     return lambda fixup, *args, **kwargs: fixup
 
 
 def get_join_flag(original: object) -> Callable[..., Any]:
-    """Return a function that reads Celery's flag from the context instead of a global."""
+    """Replace the getter of the join flag. Celery's is a global, so `allow_join_result()` would affect other threads."""
     return lambda *args, **kwargs: _join_will_block.get()
 
 
 def set_join_flag(original: object) -> Callable[..., Any]:
-    """Return a function that stores Celery's flag in the context."""
+    """Replace the setter of the join flag, which `allow_join_result()` calls."""
     return lambda blocks, *args, **kwargs: _join_will_block.set(blocks)

@@ -3,7 +3,8 @@ Read from RabbitMQ for `celery migrate`, and route delayed tasks back to it.
 
 With quorum queues, a Celery worker that holds a few tasks with an `eta` receives no others. Such tasks therefore wait in 28
 delay queues, which all of the app's queues share. The routing key starts with the seconds to wait, one bit for each of
-those queues, and a message passes through them from the highest to the lowest.
+those queues, and a message passes through them from the highest to the lowest. This is kombu's `native_delayed_delivery`.
+Test: test_moving_rabbitmq.py::test_delayed_tasks_go_there_and_back
 """
 
 from __future__ import annotations
@@ -36,74 +37,84 @@ class RabbitSource:
     """
 
     def __init__(self, connection: Any, queues: list[Any]) -> None:
-        self.connection, self.channel, self.queues = connection, connection.default_channel, queues
+        self.connection = connection
+        self.channel = connection.default_channel
+        self.queues = queues
         self.delay_queues = [name for name in DELAY_QUEUES if self._counts(name)]
-        self.held: Counter[str] = Counter()
+        self.unacknowledged: Counter[str] = Counter()
 
     def read(self, name: str, move: Callable[[str, Callable[[], Any]], bool]) -> Iterator[None]:
         """Offer each message of a queue to `move`, with the queue that it is meant for. Yield after each."""
-        while (raw := self.channel.basic_get(name)) is not None:
-            headers = raw.headers or {}
-            raw.properties["application_headers"] = {
+        while (amqp_message := self.channel.basic_get(name)) is not None:
+            headers = amqp_message.headers or {}
+            amqp_message.properties["application_headers"] = {
                 key: value for key, value in headers.items() if not key.startswith(BROKER_HEADERS)
             }
-            target = self._target(raw.delivery_info["routing_key"]) if name in DELAY_QUEUES else name
-            if target and move(target, partial(self._message, raw)):
-                self.channel.basic_ack(raw.delivery_tag)
+            target = self._target(amqp_message.delivery_info["routing_key"]) if name in DELAY_QUEUES else name
+            if target and move(target, partial(self._message, amqp_message)):
+                self.channel.basic_ack(amqp_message.delivery_tag)
             elif headers.get(DELIVERY_COUNT) and name not in DELAY_QUEUES:
-                # A copy starts a new count. A delay queue needs none, because it passes the message on at the limit.
-                self.channel.basic_publish_confirm(raw, routing_key=name)
-                self.channel.basic_ack(raw.delivery_tag)
+                # The message stays, and RabbitMQ counts its deliveries towards the 20. A copy starts a new count. A delay
+                # queue needs no copy, because it passes the message on at the limit.
+                self.channel.basic_publish_confirm(amqp_message, routing_key=name)
+                self.channel.basic_ack(amqp_message.delivery_tag)
             else:
-                self.held[name] += 1
+                self.unacknowledged[name] += 1
             yield
 
-    def remaining(self, routed: set[str]) -> Iterator[str]:
-        """Describe what is left in the app's declared and `routed` queues. AMQP cannot list other queues."""
-        for name in sorted(routed | {queue.name for queue in self.queues}):
+    def remaining(self, routed_names: set[str]) -> Iterator[str]:
+        """Describe what is left in the app's declared and routed queues. AMQP cannot list other queues."""
+        for name in sorted(routed_names | {queue.name for queue in self.queues}):
             messages, consumers = self._counts(name) or (0, 0)
-            if left := messages + self.held[name]:
-                yield f"{left} in the queue {name}"
+            if left_count := messages + self.unacknowledged[name]:
+                yield f"{left_count} in the queue {name}"
             if consumers:
                 yield f"any tasks that {consumers} worker(s) of the queue {name} hold. Stop them and run the command again"
 
     def count_delayed(self) -> int:
         """Return the number of messages that are left in the delay queues."""
-        return sum((self._counts(name) or (0, 0))[0] + self.held[name] for name in self.delay_queues)
+        total = 0
+        for name in self.delay_queues:
+            messages, _ = self._counts(name) or (0, 0)
+            total += messages + self.unacknowledged[name]
+        return total
 
-    def _message(self, raw: Any) -> Any:
+    def _message(self, amqp_message: Any) -> Any:
         """Return a kombu message with its own properties, because Celery's `republish()` changes them."""
-        message = self.channel.message_to_python(raw)
+        message = self.channel.message_to_python(amqp_message)
         message.headers, message.properties = copy.deepcopy((message.headers, message.properties))
         return message
 
     def _target(self, routing_key: str) -> str | None:
         """Return the queue of a delayed message, or None unless its routing key identifies exactly one."""
-        key = re.sub(rf"^(([01]\.){{{LEVELS}}})+", "", routing_key)
-        exact = [queue.name for queue in self.queues if key in {_own_key(queue.name), *_patterns(queue)}]
-        found = exact or _receivers(self.queues, routing_key)
-        return found[0] if len(found) == 1 else None
+        key_without_delay = re.sub(rf"^(([01]\.){{{LEVELS}}})+", "", routing_key)
+        exact_matches = [
+            queue.name for queue in self.queues if key_without_delay in {_dedicated_key(queue.name), *_patterns(queue)}
+        ]
+        candidates = exact_matches or _receivers(self.queues, routing_key)
+        return candidates[0] if len(candidates) == 1 else None
 
     def _counts(self, name: str) -> tuple[int, int] | None:
         """Return a queue's ready messages and consumers, or None if it does not exist."""
         with self.connection.channel() as channel:  # An error closes the channel.
             try:
-                found = channel.queue_declare(name, passive=True)
+                declaration = channel.queue_declare(name, passive=True)
             except self.connection.channel_errors as error:
                 if error.reply_code != NOT_FOUND:
                     raise
                 return None
-        return found.message_count, found.consumer_count
+        return declaration.message_count, declaration.consumer_count
 
 
 class DelayRouter:
     """Sends tasks with an `eta` through the delay queues, if the destination is RabbitMQ with quorum queues."""
 
     def __init__(self, app: Any, connection: Any) -> None:
-        self.connection, self.queues = connection, list(app.amqp.queues.values())
+        self.connection = connection
+        self.queues = list(app.amqp.queues.values())
         self.queue_type = app.conf.get("broker_native_delayed_delivery_queue_type")  # since Celery 5.5
         self.is_needed = is_rabbitmq(connection) and self.queue_type and any(map(_is_quorum, self.queues))
-        self.bound: set[str] = set()
+        self.bound_queues: set[str] = set()
 
     def route(self, queue: str, headers: dict[str, Any]) -> tuple[str, str]:
         """Return the exchange and the routing key that take a message to this queue and no other."""
@@ -112,17 +123,17 @@ class DelayRouter:
             return "", queue
         from kombu.transport import native_delayed_delivery as delays
 
-        key = delays.calculate_routing_key(min(seconds, 2**LEVELS - 1), _own_key(queue))
-        if others := sorted(set(_receivers(self.queues, key)) - {queue}):
+        key = delays.calculate_routing_key(min(seconds, 2**LEVELS - 1), _dedicated_key(queue))
+        if other_queues := sorted(set(_receivers(self.queues, key)) - {queue}):
             raise ValueError(
-                f"RabbitMQ would copy this delayed task to {', '.join(others)}, whose routing key matches every task. "
+                f"RabbitMQ would copy this delayed task to {', '.join(other_queues)}, whose routing key matches every task. "
                 "Run the command again when the task is due, or leave it to `runworker`."
             )
-        if not self.bound:
+        if not self.bound_queues:
             delays.declare_native_delayed_delivery_exchanges_and_queues(self.connection, self.queue_type)
-        if queue not in self.bound:
-            self.connection.default_channel.queue_bind(queue, DELIVERY_EXCHANGE, f"#.{_own_key(queue)}")
-            self.bound.add(queue)
+        if queue not in self.bound_queues:
+            self.connection.default_channel.queue_bind(queue, DELIVERY_EXCHANGE, f"#.{_dedicated_key(queue)}")
+            self.bound_queues.add(queue)
         return DELAY_QUEUES[0], key
 
 
@@ -140,7 +151,7 @@ def _is_quorum(queue: Any) -> bool:
     return bool((queue.queue_arguments or {}).get("x-queue-type") == "quorum")
 
 
-def _own_key(queue: str) -> str:
+def _dedicated_key(queue: str) -> str:
     """Return a one-word routing key for a queue. Celery's own key may be shared, and fails with a direct exchange."""
     return "pgbus-" + quote(queue, safe="").replace(".", "%2E")
 
@@ -155,6 +166,7 @@ def _receivers(queues: list[Any], routing_key: str) -> list[str]:
     """Return the queues to which Celery's bindings deliver a delayed message. They match the end of its key."""
 
     def matches(pattern: str) -> bool:
+        # In AMQP's patterns, "*" stands for one word of the key, and "#" for any number of them.
         words = ({"*": r"\.[^.]*", "#": r"(\..*)?"}.get(word, re.escape(f".{word}")) for word in pattern.split("."))
         return re.search("".join(words) + "$", routing_key) is not None
 

@@ -1,4 +1,9 @@
-"""Tell whether a project can switch its Celery broker to pgbus. This is the work of `manage.py pgbus celery-check`."""
+"""
+Tell whether a project can switch its Celery broker to pgbus. This is the work of `manage.py pgbus celery-check`.
+
+A *finding* is a difference that the project would meet, and one that *blocks* makes the project not ready. A *step* is a
+change of its settings that the switch itself needs. A *creation* is a call of `Celery()` in the project's source.
+"""
 
 from __future__ import annotations
 
@@ -43,62 +48,61 @@ def report(path: str | None) -> dict[str, Any]:
         steps.append(f'Set PGBUS["CELERY_APP"] = "{path}".')
     # The workers' own code then loads the app, so this process meets what they would.
     with override_settings(PGBUS={**(getattr(settings, "PGBUS", None) or {}), "CELERY_APP": path}):
-        app, found = _load(path)
-        app_paths = (path, loaded_apps().get(app, path))  # `path` may only import the app from another package.
-        code = sources.scan(settings_module, [app_path.partition(":")[0] for app_path in app_paths])
-        project = Project(app=app, tasks=app.tasks if app.finalized else {}, has_all_tasks=not found, sources=code)
-        others = {other: name for other, name in loaded_apps().items() if other is not app}
-        for other in others:
-            with contextlib.suppress(Exception):  # A worker does not finalize it, so would not meet the error.
-                other.finalize()
-        found += findings(project)
-        with as_worker():
-            found += _system_checks({finding.id for finding in found})
-            if project.has_all_tasks and has_postgres():
-                found += _worker_plan(app)
-    silenced = set(settings.SILENCED_SYSTEM_CHECKS) - FATAL
-    found = [replace(finding, blocks=False) if finding.id in silenced else finding for finding in found]
+        app, other_apps, all_findings = _examine(path, settings_module)
+    silenced_ids = set(settings.SILENCED_SYSTEM_CHECKS) - FATAL
+    all_findings = [
+        replace(finding, blocks=False) if finding.id in silenced_ids else finding for finding in all_findings
+    ]
+    blocking_first = sorted(all_findings, key=lambda finding: not finding.blocks)
     return {
-        "ready": not any(finding.blocks for finding in found),
-        "apps": [_described(celery_app, name) for celery_app, name in {app: path, **others}.items()],
+        "ready": not any(finding.blocks for finding in all_findings),
+        "apps": [_describe_app(celery_app, name) for celery_app, name in {app: path, **other_apps}.items()],
         "steps": [*steps, *_broker_steps(app, path)],
-        "findings": [
-            {
-                "id": reported.id,
-                "blocks": reported.blocks,
-                "message": reported.message,
-                "names": list(reported.names),
-                "hint": reported.hint,
-            }
-            for reported in sorted(found, key=lambda finding: not finding.blocks)
-        ],
+        "findings": [_describe_finding(finding) for finding in blocking_first],
     }
+
+
+def _examine(path: str, settings_module: str) -> tuple[Any, dict[Any, str], list[Finding]]:
+    """Return the workers' app, the project's other apps with their paths, and the findings."""
+    app, import_findings = _load(path)
+    app_paths = (path, loaded_apps().get(app, path))  # `path` may only import the app from another package.
+    code = sources.scan(settings_module, [app_path.partition(":")[0] for app_path in app_paths])
+    project = Project(
+        app=app, tasks=app.tasks if app.finalized else {}, has_all_tasks=not import_findings, sources=code
+    )
+
+    other_apps = {other: name for other, name in loaded_apps().items() if other is not app}
+    for other in other_apps:
+        with contextlib.suppress(Exception):  # A worker does not finalize it, so would not meet the error.
+            other.finalize()
+
+    all_findings = [*import_findings, *findings(project)]
+    with as_worker():
+        all_findings += _system_checks(reported_ids={finding.id for finding in all_findings})
+        if project.has_all_tasks and has_postgres():
+            all_findings += _worker_plan(app)
+    return app, other_apps, all_findings
 
 
 def _guess_path(code: sources.Sources) -> str:
     """Return the path of the app that the workers most likely run."""
-    created = sorted(
-        (creation for creation in code.creations if creation.variable), key=lambda creation: creation.module.count(".")
-    )
-    usual = [creation for creation in created if creation.module.rpartition(".")[2] in APP_MODULES]
-    if not usual and not loaded_apps():
+    named_creations = [creation for creation in code.creations if creation.variable]
+    likely_creations = [creation for creation in named_creations if creation.module.rpartition(".")[2] in APP_MODULES]
+    if not likely_creations and not loaded_apps():  # The views or the task modules may import an app.
         with contextlib.suppress(Exception):  # The system checks report it.
             get_resolver().url_patterns  # noqa: B018
         autodiscover(["tasks"], send_signal=False)
-    loaded = {path: app for app, path in loaded_apps().items() if ":" in path}
-    paths = [
-        f"{creation.module}:{creation.variable}"
-        for creation in sorted(usual, key=lambda creation: creation.module not in sys.modules)
-    ]
+    apps_by_path = {path: app for app, path in loaded_apps().items() if ":" in path}
+
+    # Prefer a module that is imported already, and then the one that is nested least.
+    likely_creations.sort(key=lambda creation: (creation.module not in sys.modules, creation.module.count(".")))
+    paths = [f"{creation.module}:{creation.variable}" for creation in likely_creations]
     # A module with another name is not imported on a guess, because it might be a script.
-    paths += sorted(loaded, key=lambda path: not follows_setting(loaded[path]))
+    paths += sorted(apps_by_path, key=lambda path: not follows_setting(apps_by_path[path]))
     if not paths:
-        seen = (
-            f" Apps are created in {', '.join(creation.place for creation in code.creations)}."
-            if code.creations
-            else ""
-        )
-        raise LookupError(f"Found no Celery app. Pass what you pass to `celery -A` as --app.{seen}")
+        places = ", ".join(creation.place for creation in code.creations)
+        hint = f" Apps are created in {places}." if places else ""
+        raise LookupError(f"Found no Celery app. Pass what you pass to `celery -A` as --app.{hint}")
     return paths[0]
 
 
@@ -133,7 +137,7 @@ def _worker_plan(app: Any) -> Iterator[Finding]:
         )
 
 
-def _system_checks(reported: set[str]) -> Iterator[Finding]:
+def _system_checks(reported_ids: set[str]) -> Iterator[Finding]:
     """Yield the errors of Django's checks, which stop `runworker` but not `celery worker`, and the warnings of pgbus."""
     if not has_postgres():
         yield Finding(
@@ -142,19 +146,23 @@ def _system_checks(reported: set[str]) -> Iterator[Finding]:
             f"{connections[database_alias()].vendor}.",
             hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS.",
         )
-    # The steps cover the broker, and a project that has only Celery's tasks needs no task backend once APP is installed.
-    skipped = {*reported, "pgbus.E002", "pgbus.W021", *(() if apps.is_installed(APP) else ("pgbus.W004", "pgbus.W005"))}
+    skipped_ids = {*reported_ids, "pgbus.E002", "pgbus.W021"}  # W021 is about the broker, which the steps cover.
     # The checks of a worker leave out the rules, which it reports later.
-    for message in (*run_checks(), *check_rules(), *(() if apps.is_installed(APP) else check_beat())):
+    messages = [*run_checks(), *check_rules()]
+    if not apps.is_installed(APP):
+        # These two ask for a task backend. A project that has only Celery's tasks needs none once APP is installed.
+        skipped_ids |= {"pgbus.W004", "pgbus.W005"}
+        messages += check_beat()  # Only the installed app adds this to the system checks.
+    for message in messages:
         id = message.id or ""
         is_error = message.is_serious() or id == "pgbus.W001"  # With W001, `runworker` is the command of Channels.
-        if id not in skipped and not message.is_silenced() and (is_error or id.startswith("pgbus.")):
+        if id not in skipped_ids and not message.is_silenced() and (is_error or id.startswith("pgbus.")):
             prefix = "" if id.startswith("pgbus.") else "`runworker` stops for a failed system check: "
-            about = [] if message.obj is None else [str(message.obj)]
+            names = [] if message.obj is None else [str(message.obj)]
             hint = message.hint or "Correct it, or add its id to SILENCED_SYSTEM_CHECKS."
             if id == "pgbus.W001":
                 hint += " If you use `pgbus_worker`, silence this check."
-            yield Finding(id=id, message=f"{prefix}{message.msg}", hint=hint, names=about, blocks=is_error)
+            yield Finding(id=id, message=f"{prefix}{message.msg}", hint=hint, names=names, blocks=is_error)
 
 
 def _broker_steps(app: Any, path: str) -> Iterator[str]:
@@ -168,6 +176,16 @@ def _broker_steps(app: Any, path: str) -> Iterator[str]:
         yield 'Set CELERY_BROKER_URL = "pgbus://".'
 
 
-def _described(app: Any, path: str) -> dict[str, Any]:
+def _describe_finding(finding: Finding) -> dict[str, Any]:
+    return {
+        "id": finding.id,
+        "blocks": finding.blocks,
+        "message": finding.message,
+        "names": list(finding.names),
+        "hint": finding.hint,
+    }
+
+
+def _describe_app(app: Any, path: str) -> dict[str, Any]:
     tasks = sorted(name for name in (app.tasks if app.finalized else ()) if not name.startswith("celery."))
     return {"path": path, "transport": transport_of(app), "tasks": tasks}

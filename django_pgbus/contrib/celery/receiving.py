@@ -3,6 +3,9 @@ The reading side of the `pgbus://` transport, with which `celery.contrib.migrate
 
 A job is deleted in a transaction that stays open while the consumer has its message, and commits only if the consumer has
 acknowledged it. No worker can claim the job meanwhile, and it is back as soon as the consumer fails or is killed.
+
+Here, a *consumer* is kombu's, and a *reader* is one that wants jobs. The others read a ".pidbox" queue, which has the
+replies to Celery's control commands. A job's *envelope* is its stored message, without the arguments.
 """
 
 from __future__ import annotations
@@ -41,22 +44,24 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         super().__init__(connection, **kwargs)
         self.readers: dict[str, tuple[str, bool]] = {}  # by consumer tag: the queue, and whether acks are implied
         self._scan: Iterator[tuple[int, str, bool]] = iter(())
-        self._passed: set[int] = set()  # the jobs that stay, which are not offered again
+        self._declined_ids: set[int] = set()  # the jobs that stay, which are not offered again
         self._is_native: dict[str, bool] = {}
-        self._unacked: str | None = None  # the tag of the message whose transaction is open
+        self._open_tag: str | None = None  # the tag of the message whose transaction is open
         self._is_consumed = False
         moving.take_over()
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **kwargs: Any) -> None:  # noqa: FBT001
         """Start a consumer. kombu need not track the messages of jobs, so it is told that they need no ack."""
-        if reads_jobs := not queue.endswith(".pidbox"):
+        reads_jobs = not queue.endswith(".pidbox")
+        if reads_jobs:
             self.readers[consumer_tag] = (queue, no_ack)
         super().basic_consume(queue, no_ack or reads_jobs, callback, consumer_tag, **kwargs)
 
     def basic_cancel(self, consumer_tag: str) -> None:
-        """Stop a consumer."""
+        """Stop a consumer. The next reader starts a new scan, and is offered the jobs that this one has left."""
         if self.readers.pop(consumer_tag, None):
-            self._scan, self._passed = iter(()), set()
+            self._scan = iter(())
+            self._declined_ids = set()
         super().basic_cancel(consumer_tag)
 
     def basic_get(self, queue: str, *args: Any, **kwargs: Any) -> Any:
@@ -69,7 +74,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:  # noqa: FBT001, FBT002
         """Let the deletion of the job commit."""
-        if delivery_tag == self._unacked:
+        if delivery_tag == self._open_tag:
             self._is_consumed = True
         elif delivery_tag.startswith("job:"):
             raise NotImplementedError(
@@ -86,20 +91,22 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def drain_events(self, timeout: float | None = None, callback: Any = None) -> Any:
         """Deliver one job, or else a reply to a control command."""
         # Jobs can appear behind a scan, so the queues are empty only if a new scan finds nothing either.
-        for scan in (self._scan, self._new_scan()) if self.readers else ():
-            self._scan = scan
-            if any(self._offer(id, queue, no_ack=no_ack) for id, queue, no_ack in scan):
-                return None
+        if self.readers:
+            for scan in (self._scan, self._new_scan()):
+                self._scan = scan
+                if any(self._offer(id, queue, no_ack=no_ack) for id, queue, no_ack in scan):
+                    return None
         return super().drain_events(timeout, callback)
 
     def _new_scan(self) -> Iterator[tuple[int, str, bool]]:
-        """Yield the id and the reader of each waiting job, oldest first."""
-        after, readers = 0, {sending.queue_name(reader[0]): reader for reader in self.readers.values()}
-        while page := sql.NEXT_JOBS.rows(after=after, limit=IDS_PER_PAGE):
-            for id, queue, may_leave in page:
-                if may_leave and queue in readers and id not in self._passed:
-                    yield (id, *readers[queue])
-            after = page[-1].id
+        """Yield the id of each waiting job, oldest first, with its reader's queue and `no_ack`."""
+        readers = {sending.queue_name(queue): (queue, no_ack) for queue, no_ack in self.readers.values()}
+        last_id = 0
+        while page := sql.NEXT_JOBS.rows(after=last_id, limit=IDS_PER_PAGE):
+            for job in page:
+                if job.may_leave and job.queue in readers and job.id not in self._declined_ids:
+                    yield (job.id, *readers[job.queue])
+            last_id = page[-1].id
 
     def _offer(self, id: int, queue: str, *, no_ack: bool) -> bool:
         """Deliver a job if it may leave, and return whether it was delivered."""
@@ -108,34 +115,40 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             if (job := sql.TAKE.row(id=id, queue=sending.queue_name(queue))) is None:
                 return False
             self._is_consumed = False
-            if message := self._message_if_free(id, job, queue):
+            if message := self._message_if_movable(id, job, queue):
                 # This precedes the delivery, so that only the commit can fail after it. The job is not archived, so
                 # nothing reports it as revoked.
                 end([EndedJob(id, "discarded", constrained=True, parked_for=job.waits_for)])
-                self._unacked = message["properties"]["delivery_tag"]
+                self._open_tag = message["properties"]["delivery_tag"]
                 try:
+                    # kombu calls the consumer's callback before this returns.
+                    # Test: test_moving.py::test_celerys_functions_read_jobs
                     self.connection.on_message_ready(self, message, queue)
                     self._is_consumed |= no_ack
                 except BaseException as raised:  # Celery stops by raising, also after an ack.
                     error = raised
-                self._unacked = None
+                self._open_tag = None
             if not self._is_consumed:
                 transaction.set_rollback(True, using=database())
-                self._passed.add(id)
+                self._declined_ids.add(id)
         if error:
             raise error
         return message is not None
 
-    def _message_if_free(self, id: int, job: Any, queue: str) -> dict[str, Any] | None:
+    def _message_if_movable(self, id: int, job: Any, queue: str) -> dict[str, Any] | None:
         """Return a job's message, or None if a Celery worker would drop it, or would run what must not run."""
         if job.task not in self._is_native:
-            self._is_native[job.task] = _is_converted(job.task)
+            self._is_native[job.task] = _is_native_task(job.task)
         if self._is_native[job.task]:
             return None
         try:
-            kept = payloads.envelope(job.payload)
-            message = _message(job, kept, queue)
-            ids = [str(message["headers"]["id"]), *re.findall(r'"task_id": "([^"]+)"', json.dumps(kept.get("embed")))]
+            envelope = payloads.envelope(job.payload)
+            message = _message(job, envelope, queue)
+            # Another broker would not know that a later task of the job's canvas is revoked.
+            ids = [
+                str(message["headers"]["id"]),
+                *re.findall(r'"task_id": "([^"]+)"', json.dumps(envelope.get("embed"))),
+            ]
         except (ValueError, LookupError, TypeError):  # A worker makes the damaged job a dead letter.
             return None
         return None if sql.IS_BARRED.tuples(id=id, task_ids=ids) == [(True,)] else message
@@ -149,7 +162,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         super().drain_events(connection, timeout=timeout if any(channel.readers for channel in self.channels) else 0)
 
 
-def _is_converted(name: str) -> bool:
+def _is_native_task(name: str) -> bool:
     try:
         import_task(name)
     except ImportError:
@@ -157,13 +170,13 @@ def _is_converted(name: str) -> bool:
     return True
 
 
-def _message(job: Any, kept: dict[str, Any], queue: str) -> dict[str, Any]:
+def _message(job: Any, envelope: dict[str, Any], queue: str) -> dict[str, Any]:
     """Return the kombu message of a job, without deserialising a body that is not JSON."""
-    headers, properties = typed_json.loads(json.dumps([kept["headers"], kept["properties"]]))
-    if "body" in kept:
-        body = base64.b64decode(kept["body"])
+    headers, properties = typed_json.loads(json.dumps([envelope["headers"], envelope["properties"]]))
+    if "body" in envelope:
+        body = base64.b64decode(envelope["body"])
     else:
-        body = typed_json.dumps([*arguments.decode(job.payload), kept["embed"]]).encode()
+        body = typed_json.dumps([*arguments.decode(job.payload), envelope["embed"]]).encode()
         if method := headers.get("compression"):
             body, _ = compression.compress(body, method)
     # The job's time counts. It differs from the message's after a snooze, a crash or an operator's "run now".
@@ -175,5 +188,5 @@ def _message(job: Any, kept: dict[str, Any], queue: str) -> dict[str, Any]:
     properties.pop("expiration", None)  # It would count from now. The header "expires" has the deadline.
     # The job has been routed. Its exchange may be unknown to the other broker, or copy the message to several queues.
     properties |= {"delivery_info": {"exchange": "", "routing_key": queue}, "delivery_tag": f"job:{uuid4()}"}
-    described = {name: kept[name] for name in ("content-type", "content-encoding")}
-    return described | {"body": body, "headers": headers, "properties": properties}
+    content_fields = {name: envelope[name] for name in ("content-type", "content-encoding")}
+    return content_fields | {"body": body, "headers": headers, "properties": properties}

@@ -1,4 +1,9 @@
-"""The SQL that gives waiting Celery jobs to another broker."""
+"""
+The SQL that gives waiting Celery jobs to another broker, for `celery migrate`.
+
+A Celery job is one whose constraints list the feature "celery" in their first element. In `pgbus_celery_ids`, a row with
+`job_id = 0` says that its Celery id is revoked, and `started > 0` that the job's task has started.
+"""
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
 from django_pgbus.postgres.statement import Statement
@@ -7,37 +12,37 @@ _IS_CELERY = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]'"""
 # Another broker cannot count a member of a batch.
 _MAY_LEAVE = f"{_IS_CELERY} AND task <> '{REPORT_ENDS}' AND batch_id IS NULL"
 _IS_READY = "leased_until IS NULL AND NOT discard_requested"
-_NEXT = "id > %(after)s::bigint ORDER BY id LIMIT %(limit)s::int"
+_NEXT_PAGE = "id > %(after)s::bigint ORDER BY id LIMIT %(limit)s::int"
 
 # The next page of all unfinished jobs. With a further condition in WHERE, stale statistics could make each page sort the
 # whole table.
 NEXT_JOBS = Statement(
     sql=f"""
-    (SELECT id, queue, {_MAY_LEAVE} AND {_IS_READY} AS may_leave FROM pgbus_messages WHERE {_NEXT})
-    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_delayed WHERE {_NEXT})
-    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_blocked_executions WHERE {_NEXT})
+    (SELECT id, queue, {_MAY_LEAVE} AND {_IS_READY} AS may_leave FROM pgbus_messages WHERE {_NEXT_PAGE})
+    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_delayed WHERE {_NEXT_PAGE})
+    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_blocked_executions WHERE {_NEXT_PAGE})
     ORDER BY id
     LIMIT %(limit)s::int
     """
 )
 
 # IS TRUE keeps the planner from reading the whole queue through its index.
-_THIS = f"id = %(id)s::bigint AND {_MAY_LEAVE} AND (queue = %(queue)s::text) IS TRUE"
+_IS_THIS_JOB = f"id = %(id)s::bigint AND {_MAY_LEAVE} AND (queue = %(queue)s::text) IS TRUE"
 
 # Deletes a job, unless it is running or another transaction has locked it.
 TAKE = Statement(
     sql=f"""
     WITH ready AS (
         DELETE FROM pgbus_messages
-        WHERE id = (SELECT id FROM pgbus_messages WHERE {_THIS} AND {_IS_READY} FOR UPDATE SKIP LOCKED)
+        WHERE id = (SELECT id FROM pgbus_messages WHERE {_IS_THIS_JOB} AND {_IS_READY} FOR UPDATE SKIP LOCKED)
         RETURNING task, payload, NULL::timestamptz AS due_at, '' AS waits_for
     ), delayed AS (
         DELETE FROM pgbus_delayed
-        WHERE id = (SELECT id FROM pgbus_delayed WHERE {_THIS} FOR UPDATE SKIP LOCKED)
+        WHERE id = (SELECT id FROM pgbus_delayed WHERE {_IS_THIS_JOB} FOR UPDATE SKIP LOCKED)
         RETURNING task, payload, due_at, '' AS waits_for
     ), parked AS (
         DELETE FROM pgbus_blocked_executions
-        WHERE id = (SELECT id FROM pgbus_blocked_executions WHERE {_THIS} FOR UPDATE SKIP LOCKED)
+        WHERE id = (SELECT id FROM pgbus_blocked_executions WHERE {_IS_THIS_JOB} FOR UPDATE SKIP LOCKED)
         RETURNING task, payload, due_at, waits_for
     )
     SELECT task, payload::text, due_at, waits_for, statement_timestamp() AS now
@@ -56,6 +61,7 @@ IS_BARRED = Statement(
     """
 )
 
+# Counts the Celery jobs that have not moved, for the command's summary.
 REMAINING = Statement(
     sql=f"""
     SELECT queue, state, count(*) AS jobs

@@ -12,15 +12,16 @@ from django_pgbus.tasks import create
 
 def can_repeat(payload: str) -> bool:
     """Return whether a payload is a Celery message that leads to no other task. An opaque body may hide a canvas."""
-    kept = payloads.envelope(payload)
-    if "embed" not in kept or any((kept["embed"] or {}).values()):
+    envelope = payloads.envelope(payload)
+    if "embed" not in envelope or any((envelope["embed"] or {}).values()):
         return False
-    return not (kept["headers"].get("group") or kept["headers"]["task"].startswith("celery."))
+    return not (envelope["headers"].get("group") or envelope["headers"]["task"].startswith("celery."))
 
 
 def store(job: NewJob) -> AdmissionResult:
     """Create the job as a new call that is due at once and has all its retries."""
-    document, id = json.loads(job.payload), str(uuid4())
+    document = json.loads(job.payload)
+    id = str(uuid4())
     document["celery"]["headers"].update(id=id, root_id=id, parent_id=None, retries=0, eta=None, expires=None)
     document["celery"]["properties"]["correlation_id"] = id
     document["celery"]["properties"].pop("expiration", None)

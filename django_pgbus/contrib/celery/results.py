@@ -2,7 +2,10 @@
 Read the state, progress and value of Celery tasks, from their jobs and the result backend together.
 
 Neither is enough alone. The backend says PENDING for a task that runs or ignores its result, and keeps the old state of one
-that runs again. A job knows nothing of `update_state()`, and the later tasks of a canvas have no job yet.
+that runs again. A job knows nothing of `update_state()`, and the later tasks of a chain or chord have no job yet.
+
+A *state* is Celery's (PENDING, SUCCESS...), a *status* is ours (READY, RUNNING, SUCCESSFUL, FAILED), and a *reading* has
+both. A job's row can also have the status REPLACED: its task has called `replace()`, and another task will end its id.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ SEARCHED_JOBS: Final = 1000
 SEARCHED_BYTES: Final = 8192  # of one stored payload
 SEARCH_SECONDS: Final = 10.0
 _UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_STATUS: Final = {
+_STATUS_OF_STATE: Final = {
     states.PENDING: "READY",
     states.RECEIVED: "READY",
     states.RETRY: "READY",
@@ -53,7 +56,7 @@ _STATUS: Final = {
     states.FAILURE: "FAILED",
     states.REVOKED: "FAILED",
 }
-_STATE: Final = {
+_STATE_OF_STATUS: Final = {
     "READY": states.PENDING,
     "RUNNING": states.STARTED,
     "SUCCESSFUL": states.SUCCESS,
@@ -75,88 +78,101 @@ class Source(NamedTuple):
         """Return a reading for each id that has a job or a stored state."""
         # The jobs come first, because a worker stores the result before it ends the job.
         jobs = {row.task_id: row for row in sql.NEWEST_JOBS.rows(task_ids=sorted(ids))}
-        stored = self._stored(ids)
-        if stored is None:  # A success has to wait for its value.
+        states_and_values = self._read_backend(ids)
+        if states_and_values is None:
             return {id: _without_backend(jobs.get(id)) for id in ids}
-        found = ((id, _reading(jobs.get(id), *stored.get(id, (states.PENDING, None)))) for id in ids)
-        return {id: reading for id, reading in found if reading}
+        readings = ((id, _reading(jobs.get(id), *states_and_values.get(id, (states.PENDING, None)))) for id in ids)
+        return {id: reading for id, reading in readings if reading}
 
     def read_unsent(self, ids: Collection[str]) -> dict[str, Reading]:
         """Return a reading for each of these unknown ids that may still be sent."""
-        awaited = set(ids)
+        awaited_ids = set(ids)
         if get_settings().CELERY_APP and self.app == configured_app():  # Another app may have another broker.
-            known = _awaited_ids(time.monotonic() // SEARCH_SECONDS)
-            if new := sorted(awaited - known):
-                rows = sql.AWAITED_IDS.rows(task_ids=new, limit=SEARCHED_JOBS, bytes=SEARCHED_BYTES)
-                known.update([row.task_id for row in rows])
-            awaited &= known
-        others = set(ids) - awaited  # One of them may have been sent, and have ended, since the first read.
-        return dict.fromkeys(awaited, Reading("READY", states.PENDING)) | (self.read(others) if others else {})
+            known_ids = _awaited_ids(time.monotonic() // SEARCH_SECONDS)
+            if new_ids := sorted(awaited_ids - known_ids):
+                rows = sql.AWAITED_IDS.rows(task_ids=new_ids, limit=SEARCHED_JOBS, bytes=SEARCHED_BYTES)
+                known_ids.update([row.task_id for row in rows])
+            awaited_ids &= known_ids
+        other_ids = set(ids) - awaited_ids  # One of them may have been sent, and have ended, since the first read.
+        other_readings = self.read(other_ids) if other_ids else {}
+        return dict.fromkeys(awaited_ids, Reading("READY", states.PENDING)) | other_readings
 
     def stored(self, id: str) -> tuple[str, Any] | None:
         """Return the backend's own state and value of one task, or None if the backend is unavailable."""
-        found = self._stored([id]) or {}
-        return None if (self.app, type(self.backend)) in _outages else found.get(id, (states.PENDING, None))
+        states_and_values = self._read_backend([id]) or {}
+        return None if (self.app, type(self.backend)) in _outages else states_and_values.get(id, (states.PENDING, None))
 
-    def _stored(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
+    def _read_backend(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         """Return the backend's states and values, or None if it is unavailable."""
         if self.eager:
             return {async_result.id: (async_result.state, async_result.result) for async_result in self.eager}
-        key, now = (self.app, type(self.backend)), time.monotonic()
-        first, latest = _outages.get(key, (now, -math.inf))
-        if now - latest >= PAUSE_SECONDS:
-            if (stored := self._ask_backend(ids)) is not None:
+        key = (self.app, type(self.backend))
+        now = time.monotonic()
+        first_failure, latest_failure = _outages.get(key, (now, -math.inf))
+        if now - latest_failure >= PAUSE_SECONDS:
+            if (states_and_values := self._ask_backend(ids)) is not None:
                 _outages.pop(key, None)
-                return stored
-            _outages[key] = first, time.monotonic()
-        return None if now - first < PATIENCE_SECONDS else {}
+                return states_and_values
+            _outages[key] = first_failure, time.monotonic()
+        # After a long outage, answer as if the backend had stored nothing, so that the jobs alone decide.
+        return None if now - first_failure < PATIENCE_SECONDS else {}
 
     def _ask_backend(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         try:
-            found = _fetch_in_time(self.backend or self.app.backend, list(ids))
-            return {id: (state, value) for id, state, value in found}
+            rows = _fetch_in_time(self.backend or self.app.backend, list(ids))
+            return {id: (state, value) for id, state, value in rows}
         except Exception as error:
             if isinstance(error, DatabaseError) and (is_connection_loss(error) or is_lock_timeout(error)):
-                for other in connections.all(initialized_only=True):  # The caller replaces only pgbus's connection.
-                    if other.alias != database() and not other.in_atomic_block:
-                        other.close()
+                # The caller replaces only pgbus's connection.
+                for connection in connections.all(initialized_only=True):
+                    if connection.alias != database() and not connection.in_atomic_block:
+                        connection.close()
                 raise
             logger.exception("Could not read Celery's result backend; trying again in %d seconds.", PAUSE_SECONDS)
             return None
 
 
-def follow(given: object) -> Followed | None:
+def follow(result_or_id: object) -> Followed | None:
     """Return the tasks of a Celery id, an `AsyncResult` or a `GroupResult`, or None for anything else. Run no query."""
-    if isinstance(given, str) and get_settings().CELERY_APP:
-        return Followed(Source(configured_app()), (given,), (given,), may_be_sent_later=bool(_UUID.fullmatch(given)))
-    if not isinstance(given, AsyncResult | ResultSet):
+    if isinstance(result_or_id, str) and get_settings().CELERY_APP:
+        ids = (result_or_id,)
+        # Celery gives each task of a canvas a UUID before it is sent.
+        return Followed(Source(configured_app()), ids, ids, may_be_sent_later=bool(_UUID.fullmatch(result_or_id)))
+    if not isinstance(result_or_id, AsyncResult | ResultSet):
         return None
-    tasks, last = _tasks(given, with_parents=True), _tasks(given, with_parents=False)
+    tasks = _tasks(result_or_id, with_parents=True)
+    last_tasks = _tasks(result_or_id, with_parents=False)  # Their values are the result's value.
     eager = tuple(async_result for async_result in tasks.values() if isinstance(async_result, EagerResult))
-    first = next(iter(last.values()), None)
-    if eager or first is None:
-        source = Source(None, eager=eager)
+    first_result = next(iter(last_tasks.values()), None)
+    if eager or first_result is None:
+        source = Source(app=None, eager=eager)
+    elif first_result.backend == first_result.app.backend:
+        source = Source(first_result.app)
     else:
-        source = Source(first.app, None if first.backend == first.app.backend else first.backend)
-    return Followed(source, tuple(tasks), tuple(last), is_group=isinstance(given, ResultSet))
+        source = Source(first_result.app, first_result.backend)
+    return Followed(source, tuple(tasks), tuple(last_tasks), is_group=isinstance(result_or_id, ResultSet))
 
 
 def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
     """Return the results of the single tasks in a result, by id."""
-    found, seen, waiting = {}, set(), [result]
-    while waiting:
-        if (async_result := waiting.pop()) is None or id(async_result) in seen:
+    results_by_id = {}
+    seen = set()
+    pending = [result]
+    while pending:
+        if (async_result := pending.pop()) is None or id(async_result) in seen:
             continue
         seen.add(id(async_result))
         if with_parents:
-            waiting.append(async_result.parent)
+            pending.append(async_result.parent)
         if isinstance(async_result, ResultSet):
-            waiting.extend(reversed(async_result.results or ()))
+            pending.extend(reversed(async_result.results or ()))
         else:
-            found[str(async_result.id)] = async_result
-    if len(found) > MAX_TASKS:
-        raise ValueError(f"Expected a canvas of at most {MAX_TASKS} tasks, got {len(found)}. Pass its last task's id.")
-    return found
+            results_by_id[str(async_result.id)] = async_result
+    if len(results_by_id) > MAX_TASKS:
+        raise ValueError(
+            f"Expected a canvas of at most {MAX_TASKS} tasks, got {len(results_by_id)}. Pass its last task's id."
+        )
+    return results_by_id
 
 
 @lru_cache(maxsize=1)
@@ -167,6 +183,7 @@ def _awaited_ids(period: float) -> set[str]:
 
 def _needs_own_connections(backend: Any) -> bool:
     """Return whether a backend's answer depends on this thread's database connections."""
+    # django-celery-results has a backend for the database, with `TaskModel`, and one for Django's cache.
     if not hasattr(backend, "cache_backend"):
         return hasattr(backend, "TaskModel")
     # django-tenants makes the selected schema part of a cache key.
@@ -181,12 +198,12 @@ def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:
     key = (backend.app, type(backend))
     if key in _unanswered and not _unanswered[key].done():
         raise TimeoutError("The result backend has still not answered an earlier request.")
-    found: list[tuple[str, str, Any]] = []
+    rows: list[tuple[str, str, Any]] = []
     request: Future[None] = Future()
 
     def fetch() -> None:
         try:
-            found.extend(_fetch(backend, ids))
+            rows.extend(_fetch(backend, ids))
             request.set_result(None)
         except Exception as error:
             request.set_exception(error)
@@ -195,20 +212,22 @@ def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:
 
     # An executor would wait for a hanging thread when the process exits.
     threading.Thread(target=contextvars.copy_context().run, args=[fetch], name="pgbus-results", daemon=True).start()
-    count = 0
+    rows_before = 0
     while not wait([request], ANSWER_SECONDS).done:
-        if count == len(found):
+        if rows_before == len(rows):  # A backend that is slow but still answers may go on.
             _unanswered[key] = request
             raise TimeoutError(f"The result backend has not answered for {ANSWER_SECONDS:g} seconds.")
-        count = len(found)
+        rows_before = len(rows)
     request.result()
-    return found
+    return rows
 
 
 def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
     """Yield the id, state and value of the stored results, with one request if the backend allows that."""
     if isinstance(backend, DisabledBackend | RPCBackend):  # Reading an RPC result would take it from its sender.
         return
+    # Celery's `get_many()` waits for results, and only some backends have it. So these branches read the storage.
+    # Test: test_live.py::test_many_results_take_one_query_for_the_jobs_and_one_for_the_backend
     if hasattr(backend, "TaskModel"):  # django-celery-results
         manager = backend.TaskModel.objects
         # A replica could still lack the result of a job that has ended.
@@ -217,8 +236,11 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
         return
     if isinstance(backend, BaseKeyValueStoreBackend):
         with suppress(NotImplementedError):
-            values = backend.mget(keys := [backend.get_key_for_task(id) for id in ids])
-            for id, value in zip(ids, map(values.get, keys) if hasattr(values, "get") else values, strict=True):
+            keys = [backend.get_key_for_task(id) for id in ids]
+            values = backend.mget(keys)
+            if hasattr(values, "get"):  # Some backends return a mapping by key, and others a list.
+                values = map(values.get, keys)
+            for id, value in zip(ids, values, strict=True):
                 if value and (meta := _decoded(id, backend.decode, value)):
                     yield id, meta["status"], meta["result"]
             return
@@ -242,30 +264,44 @@ def _log_undecodable(id: str, error: str) -> None:
 
 
 def _without_backend(job: Any) -> Reading:
-    status = "READY" if job is None else job.status if job.status in {"READY", "FAILED"} else "RUNNING"
-    return Reading(status, _STATE[status], job and job.job_id)
+    if job is None:
+        status = "READY"
+    elif job.status in {"READY", "FAILED"}:
+        status = job.status
+    else:
+        status = "RUNNING"  # A success has to wait for its value.
+    return Reading(status, _STATE_OF_STATUS[status], job and job.job_id)
 
 
 def _reading(job: Any, state: str, value: Any) -> Reading | None:
-    stored_status = _STATUS.get(state, "RUNNING")
+    """Combine an id's newest job, if it has one, with the backend's state and value. Return None if neither knows the id."""
+    backend_status = _STATUS_OF_STATE.get(state, "RUNNING")  # A task that reports progress may name any state.
     if job is None and state == states.PENDING:
         return None
+    # The job succeeds even if its task has stored another end itself, or has left its end to a replacement.
     if job is None or (job.status in {"SUCCESSFUL", "REPLACED"} and state in states.READY_STATES):
-        status = stored_status
+        status = backend_status
     else:
         status = "RUNNING" if job.status == "REPLACED" else job.status
     job_id = job.job_id if job and job.status != "REPLACED" else None
-    if status != stored_status:
-        return Reading(status, _STATE[status], job_id)
+
+    if status != backend_status:  # The backend has nothing, or the state of an earlier run, so its value is ignored.
+        return Reading(status, _STATE_OF_STATUS[status], job_id)
     if status != "RUNNING":
         return Reading(status, state, job_id, value=value if state == states.SUCCESS else None)
+
+    # The value of a running task is the `meta` of `update_state()`. Celery prescribes no keys, so try the usual ones.
     meta = value if isinstance(value, dict) else {}
     message = next((meta[key] for key in ("message", "description", "status") if isinstance(meta.get(key), str)), "")
-    done, total, percent = _number(meta, "current", "done"), _number(meta, "total"), _number(meta, "percent")
+    done = _number(meta, "current", "done")
+    total = _number(meta, "total")
+    percent = _number(meta, "percent")
     return Reading(status, state, job_id, done, total, percent, message, info=value)
 
 
 def _number(meta: dict[Any, Any], *keys: str) -> int | None:
-    return next(
-        (int(value) for value in map(meta.get, keys) if isinstance(value, int | float) and 0 <= value < 1 << 63), None
-    )
+    for key in keys:
+        value = meta.get(key)
+        if isinstance(value, int | float) and 0 <= value < 2**63:
+            return int(value)
+    return None

@@ -1,4 +1,8 @@
-"""Fire Celery's `beat_schedule` as schedules in code, or support a `celery beat` process that does so itself."""
+"""
+Fire Celery's `beat_schedule` as schedules in code, or support a `celery beat` process that does so itself.
+
+An *entry* is one item of `beat_schedule`, and a *slot* one time at which it is due. With `CELERY_BEAT`, the workers fire it.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,10 @@ def declare() -> dict[str, str]:
     if not get_settings().CELERY_BEAT:
         return {}
     try:
-        scheduler = beat.Scheduler(app := celery_app(), lazy=True)
+        app = celery_app()
+        # A lazy scheduler reads no entries, so it has only Celery's own, such as `celery.backend_cleanup`.
+        # Test: test_beat.py::test_the_cleanup_entry_and_long_names_are_declared
+        scheduler = beat.Scheduler(app, lazy=True)
         scheduler.install_default_entries({})
     except Exception as error:  # Loading the app and its result backend runs the project's code.
         return {"beat_schedule": f"The Celery app cannot be loaded: {error}"}
@@ -55,7 +62,8 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
         declare()
     if (entry := _entries.get(definition.name)) is None:
         raise InvalidSchedule(f"This process has no beat_schedule entry {definition.name!r}. Check CELERY_BEAT.")
-    app, results = entry.app, []
+    app = entry.app
+    results = []
     deadline = app.conf.beat_cron_starting_deadline if definition.timing.cron and definition.missed != "skip" else None
     if deadline is not None and (store.database_now() - slot).total_seconds() > deadline:
         return None
@@ -65,20 +73,25 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
         results.append(create.result_of(job, sending.store(job, str(headers["id"]), SOURCE), SOURCE))
         return True
 
-    scheduler, entry = _Scheduler(app, lazy=True), copy.copy(entry)  # Sentry writes its check-in into the entry.
+    scheduler = _Scheduler(app, lazy=True)
+    entry = copy.copy(entry)  # Sentry writes its check-in into the entry.
     entry.options = {**entry.options, "headers": {**(entry.options.get("headers") or {}), "celery_beat_task": True}}
-    token = sending.intercept.set(store_job)
+    reset_token = sending.intercept.set(store_job)
     try:
         scheduler.apply_entry(entry)
     finally:
-        sending.intercept.reset(token)
+        sending.intercept.reset(reset_token)
     if scheduler.error is not None:
         raise scheduler.error
     return results[0] if results else None
 
 
 class _Scheduler(beat.Scheduler):  # type: ignore[misc]
-    """Sends one entry through `apply_entry()`, which monitoring libraries wrap."""
+    """
+    Sends one entry through `apply_entry()`, which monitoring libraries wrap, and which calls `apply_async()`.
+
+    Test: test_beat.py::test_a_wrapper_of_apply_entry_sees_each_slot
+    """
 
     error: Exception | None = None
 
@@ -106,7 +119,8 @@ def check_beat() -> Iterator[CheckMessage]:
         return
     registry.autodiscover(send_signal=False)  # Declare the @recurring schedules first, to find names that are taken.
     hint = "Or remove PGBUS['CELERY_BEAT'] and run `celery beat`."
-    for name, reason in (problems := declare()).items():
+    problems = declare()
+    for name, reason in problems.items():
         if name == "beat_schedule" and not is_worker():  # E020 reports that the app cannot be loaded.
             continue
         yield Error(f"Workers cannot fire the beat entry {name!r}: {reason}", hint=hint, id="pgbus.E040")

@@ -1,9 +1,11 @@
 """
 Describe the job for a Celery task message, and have it stored.
 
-The job's `task` is the Celery name. Its payload has the real arguments, and a member "celery" with the headers,
-properties and canvas. A body that is not JSON stays opaque until a worker decodes it. The job requires the feature
-"celery", so a worker without this app parks it.
+The job's `task` is the Celery name. Its payload has the real arguments, and the *envelope*: a member "celery" with the
+headers, the properties and `embed`, the tasks that follow in its *canvas* (a chain, group or chord). A body that is not JSON
+stays opaque until a worker decodes it. The job requires the feature "celery", so a worker without this app parks it.
+
+A *converted* task has moved to `@task`, but is still sent through Celery. Its job gets the rules of that `native` task.
 """
 
 from __future__ import annotations
@@ -54,7 +56,7 @@ REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
 _default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
 # The id of the message that is being sent, and those of its canvas. A pickled body does not reveal them later.
-_canvas: Final[ContextVar[tuple[Any, list[str]]]] = ContextVar("pgbus_celery_canvas")
+_canvas_note: Final[ContextVar[tuple[Any, list[str]]]] = ContextVar("pgbus_celery_canvas")
 _find_app: Final = cache(find_app)
 # A function that is offered each job and its Celery headers before the job is stored. It returns True to take the job.
 intercept: Final[ContextVar[Callable[[NewJob, dict[str, Any]], bool] | None]] = ContextVar("pgbus_celery", default=None)
@@ -62,7 +64,7 @@ intercept: Final[ContextVar[Callable[[NewJob, dict[str, Any]], bool] | None]] = 
 
 def queue_name(name: str) -> str:
     """Return the pgbus queue of a Celery queue. Reserved characters are escaped as in a URL: "a:b" becomes "a%3Ab"."""
-    return checked_queue(re.sub(r"[*,;:!%]|^[@ ]| $", lambda found: f"%{ord(found[0]):02X}", name))
+    return checked_queue(re.sub(r"[*,;:!%]|^[@ ]| $", lambda match: f"%{ord(match[0]):02X}", name))
 
 
 def _constraints(name: str) -> Constraints:
@@ -76,32 +78,33 @@ def _constraints(name: str) -> Constraints:
 
 
 def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Caller) -> None:
-    """Store a message for a Celery queue as a job."""
+    """Store a message as a job. `queue` is Celery's name of the queue."""
     headers = message["headers"]
-    if not {"task", "id"} <= headers.keys():
-        raise InvalidPayload("The pgbus broker carries only Celery tasks with task_protocol = 2, got another message.")
-    for name in ("task", "id"):
-        if key_problem(text := str(headers[name])) or len(text) > MAX_NAME_CHARACTERS:
-            raise InvalidPayload(
-                f"A Celery message's {name!r} must have 1 to {MAX_NAME_CHARACTERS} storable characters, got {text[:50]!r}."
-            )
-    task, queue = headers["task"], queue_name(queue)
-    eta, expires = payloads.time_in(headers, "eta"), payloads.time_in(headers, "expires")
+    _check_headers(headers)
+    task = headers["task"]
+    queue = queue_name(queue)
+    eta = payloads.time_in(headers, "eta")
+    expires = payloads.time_in(headers, "expires")
+
     options: dict[str, Any] = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
-    if (native := _native_task(task)) and native.sensitive:
+    native = _native_task(task)
+    if native and native.sensitive:
         headers.update(payloads.HIDDEN_REPRS)
-    if expires:  # The job's `expires` counts from `due_at`, so a retry keeps the deadline.
+    if expires:
+        # A job expires `expires` seconds after its `due_at`. With the deadline as `due_at`, a retry keeps it.
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
-    elif native and rules.has_constraints(native):  # An enqueue must be able to tell that this holder has expired.
+    elif native and rules.has_constraints(native):
+        # Store the task's own `expires`. A later enqueue must be able to tell that the holder of its key has expired.
         options |= to_store(native, eta)
     if native and rules.keeps_order(native) and (eta or priority) and not headers.get("retries"):
         raise InvalidTask(f"{task} is ordered, so it must be sent without countdown, eta and priority.")
-    if message["content-type"] != "application/json" and (noted := _canvas.get(None)) and noted[0] == headers["id"]:
-        message = message | {"canvas": noted[1]}
+    if message["content-type"] != "application/json":
+        message = _with_canvas_ids(message)
+
     context = middleware.capture() if get_settings().MIDDLEWARE else ""
-    about = tracing.Sending(operation="send", destination=queue, task=task)
-    with tracing.sending(about):
-        payload = Document(options=options, context=context, trace=about.headers).around(payloads.encode(message))
+    span = tracing.Sending(operation="send", destination=queue, task=task)
+    with tracing.sending(span):
+        payload = Document(options=options, context=context, trace=span.headers).around(payloads.encode(message))
         due = eta and create.stored_due(eta)
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
@@ -111,30 +114,55 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
             _store(job, str(headers["id"]), sender)
-        about.id = str(job.id or "")
+        span.id = str(job.id or "")
+
+
+def _check_headers(headers: dict[str, Any]) -> None:
+    if not {"task", "id"} <= headers.keys():
+        raise InvalidPayload("The pgbus broker carries only Celery tasks with task_protocol = 2, got another message.")
+    for name in ("task", "id"):
+        text = str(headers[name])
+        if key_problem(text) or len(text) > MAX_NAME_CHARACTERS:
+            raise InvalidPayload(
+                f"A Celery message's {name!r} must have 1 to {MAX_NAME_CHARACTERS} storable characters, got {text[:50]!r}."
+            )
+
+
+def _with_canvas_ids(message: dict[str, Any]) -> dict[str, Any]:
+    if note := _canvas_note.get(None):
+        task_id, canvas_ids = note
+        if task_id == message["headers"]["id"]:  # Otherwise the note is left from an earlier message.
+            return message | {"canvas": canvas_ids}
+    return message
 
 
 def _native_task(name: str) -> Any:
     """Return the converted task at this path, if this process has imported it."""
     module, _, attribute = name.rpartition(".")
-    found = getattr(sys.modules.get(module), attribute, None)
-    return found if issubclass(type(found), PgbusTask) else None  # isinstance() would evaluate Celery's proxy.
+    candidate = getattr(sys.modules.get(module), attribute, None)
+    return candidate if issubclass(type(candidate), PgbusTask) else None  # isinstance() would evaluate Celery's proxy.
 
 
 def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Constraints:
     """Return a converted task's rules. In a canvas they only make the job wait, as in a native chain."""
-    kept = payloads.envelope(job.payload)
-    if "body" in kept:  # Only a worker may decode the arguments.
+    envelope = payloads.envelope(job.payload)
+    if "body" in envelope:  # Only a worker may decode the arguments.
         return job.constraints
+    # The last task of a canvas shows no sign of it, but the task that sends it does.
     parent = current_task.request if current_task else Context()
-    follows = (
+    parent_has_canvas = (
         parent.chain
         or parent.chord
         or parent.callbacks
         or parent.errbacks
         or parent.get("task") == "celery.chord_unlock"
     )
-    in_canvas = follows or any(kept["embed"].values()) or headers.get("group") or headers.get("replaced_task_nesting")
+    in_canvas = (
+        parent_has_canvas
+        or any(envelope["embed"].values())
+        or headers.get("group")
+        or headers.get("replaced_task_nesting")
+    )
     bind = late_binding.link_constraints if in_canvas else rules.bind
     return replace(bind(native, *decode(job.payload)), requires=REQUIRED.requires)
 
@@ -142,17 +170,19 @@ def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Co
 def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     """Store a job in the caller's transaction, or else commit it."""
     # A batch may not be committed yet, so its members stay in the transaction.
-    at_once = sender.at_once(job.task) and job.batch is None and create.open_batch.get() is None
+    at_once = sender.sends_at_once(job.task) and job.batch is None and create.open_batch.get() is None
     in_transaction = connecting.in_transaction()
     outcome = None
     if data_migrations.is_running and connecting.call(data_migrations.hold, job, task_id):
-        at_once = False
+        at_once = False  # The job tables do not exist yet, so the migration's transaction has kept the job for later.
     elif in_transaction and not at_once:
         outcome = store(job, task_id)
     else:
         outcome = storing.commit(job, task_id, sender.pauses(), leaves_transaction=in_transaction)
-    if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:  # or it went with its batch
-        connecting.call(_refuse, job, task_id, outcome, sender.app.backend, apart=at_once)
+
+    # A job that has a result was not refused by a rule, but dropped together with its batch.
+    if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:
+        connecting.call(_refuse, job, task_id, outcome, sender.app.backend, outside_transaction=at_once)
     elif in_transaction and not at_once:
         waiting.remember(task_id, job.task)
 
@@ -184,12 +214,16 @@ def _inspect_body(body: Any, **details: Any) -> None:
 
 
 def _note_canvas_ids(headers: dict[str, Any], canvas: dict[str, Any]) -> None:
-    """Note the ids of the message's canvas, which `send()` cannot read from a pickled body."""
-    _canvas.set((headers["id"], canvases.ids_of(headers, canvas)))
+    _canvas_note.set((headers["id"], canvases.ids_of(headers, canvas)))
 
 
 def _note_default_reprs(args: Any, kwargs: Any) -> None:
-    """Note the reprs that Celery gives these arguments. If the message has others, the caller has set them."""
+    """
+    Note the reprs that Celery gives these arguments. If the message has others, the caller has set them.
+
+    This repeats how Celery calls `saferepr()`. If the two differ, every job hides its arguments.
+    Test: test_display.py::test_the_admin_finds_and_shows_a_job
+    """
     app = caller.find().app
     levels = app.conf.get("task_repr_maxlevels", 3)
     args_repr = saferepr(args, app.amqp.argsrepr_maxsize, levels)
@@ -199,8 +233,8 @@ def _note_default_reprs(args: Any, kwargs: Any) -> None:
 
 def _hides_arguments(headers: dict[str, Any]) -> bool:
     """Return whether the caller has set `argsrepr` or `kwargsrepr`. Celery drops them on a retry, so restore them."""
-    if headers.get("retries") and (running := current_job.get()) and options_in(running.payload).sensitive:
-        earlier = payloads.envelope(running.payload).get("headers", {})
-        headers.update(argsrepr=earlier.get("argsrepr"), kwargsrepr=earlier.get("kwargsrepr"))
+    if headers.get("retries") and (running_job := current_job.get()) and options_in(running_job.payload).sensitive:
+        earlier_headers = payloads.envelope(running_job.payload).get("headers", {})
+        headers.update(argsrepr=earlier_headers.get("argsrepr"), kwargsrepr=earlier_headers.get("kwargsrepr"))
         return True
     return (headers.get("argsrepr"), headers.get("kwargsrepr")) not in (_default_reprs.get(), (None, None))

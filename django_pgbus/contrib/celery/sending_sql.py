@@ -1,4 +1,9 @@
-"""The SQL that stores a Celery message."""
+"""
+The SQL that stores a Celery message, and registers its job under its Celery id in `pgbus_celery_ids`.
+
+`check_at` is when the sweep checks whether the row is still needed. A *mark* is a random fraction of a second, by which a
+sender recognizes its own row if the reply to its statement was lost. A *canvas* is a chain, group or chord.
+"""
 
 from django_pgbus.postgres.statement import Statement
 from django_pgbus.queues.insert_sql import send_later_with_new_id, send_with_new_id

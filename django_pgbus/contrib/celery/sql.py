@@ -1,4 +1,16 @@
-"""The SQL of the table of Celery ids."""
+"""
+The SQL that runs, ends and finds Celery jobs.
+
+A row of `pgbus_celery_ids` ties a Celery id (`task_id`) to a job. A row with `job_id = 0` says that the id is *revoked*.
+`started` is the *start mark*, which keeps a task without `acks_late` from starting twice:
+
+    NULL or 0   any delivery may start the task
+    n > 0       delivery n has started it, and its end is not stored, so no delivery may
+    -n          only deliveries after n may, for example because delivery n has ended
+
+A *backup* is a delayed job that repeats the call of an errback (a task that handles a failure) if its worker is killed.
+A `report_ends` job tells Celery about a job that has ended without Celery's knowledge.
+"""
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
 from django_pgbus.postgres.statement import Statement
@@ -7,6 +19,7 @@ from django_pgbus.queues.fragments import above_floor, levels_of
 from django_pgbus.queues.requirements import UNBOUND_RULES
 
 WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
+# The first element of a job's constraints lists the features that it requires.
 _HAS_MESSAGE = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""
 
 JOBS = Statement(
@@ -63,8 +76,8 @@ NEWEST_JOBS = Statement(
     """
 )
 
-# The ids that an unfinished job may still send, because its canvas names them. All ids are returned if there are too many
-# jobs to search, or a Celery message is large or opaque.
+# The ids that an unfinished job may still send, because its message names them as later tasks of a chain or chord. All ids
+# are returned if there are too many jobs to search, or if a message is not `readable`: too large, or not stored as JSON.
 AWAITED_IDS = Statement(
     sql=f"""
     WITH unfinished AS MATERIALIZED (
@@ -90,7 +103,8 @@ AWAITED_IDS = Statement(
 _REVOKED = "EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)"
 IS_REVOKED = Statement(sql=f"SELECT {_REVOKED}")
 
-# Returns no row if an earlier run has started and was interrupted, or if a later run has already ended.
+# Sets the start mark, and returns whether the id is revoked. Returns no row if an earlier run has started and was
+# interrupted, or if a later run has already ended.
 START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids
@@ -106,12 +120,18 @@ START = Statement(
 # It is also NULL for an id that is stored as an object with its type, as a UUID is.
 _TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
     THEN substring(payload::json #>> '{celery,headers,id}' FROM '^[^{].*') END"""
-# A job that has nothing to wait for between its claim and its start. The `celery_tasks` have no rules left to bind.
+# A job that has nothing to wait for between its claim and its start, because its constraints hold no rule. The
+# `celery_tasks` have no rules left to bind either.
 _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
     AND %(celery_tasks)s::jsonb ? task"""
 
 # Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements:
 # one that is revoked, has started before or has a locked row. No start is recorded if any job might wait for a child.
+#
+# - `claimed` and `for_children` are the claim's own tables: all its jobs, and those for the process pool.
+# - `cleared` has the claimed jobs that are not revoked. `is_once` says that the task lacks `acks_late`.
+# - `marked` sets the start marks of those that lack it.
+# - `is_marked` is true for a marked job, false for a cleared one that needs no mark, and otherwise NULL.
 CLAIM_AND_START = Statement(
     sql=claim_for_pools(
         more_tables=f""", cleared AS MATERIALIZED (
@@ -150,7 +170,8 @@ CLAIM_AND_START = Statement(
     locks=("messages", "celery_ids"),
 )
 
-# Finds the jobs that CLAIM_AND_START may have marked, given its parameters. They are the first of their kind.
+# Finds the jobs that a CLAIM_AND_START whose reply was lost may have marked, given its parameters. A claim takes the first
+# jobs of each level, so only the front is searched.
 MAYBE_STARTED = Statement(
     sql=f"""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -177,7 +198,8 @@ UNDO_START = Statement(
     locks=("celery_ids",),
 )
 
-# The mark of an interrupted run stays until its job is a dead letter.
+# Lets later deliveries start the task, once this delivery's outcome is stored. The mark of another, interrupted run stays
+# until its job is a dead letter.
 FORGET_START = Statement(
     sql="""
     INSERT INTO pgbus_celery_ids AS ids (task_id, job_id, started, check_at)
@@ -188,19 +210,20 @@ FORGET_START = Statement(
     locks=("celery_ids",),
 )
 
-_OF_JOBS = "(task_id, job_id) IN (SELECT * FROM unnest(%(task_ids)s::text[], %(ids)s::bigint[]))"
-STARTED = Statement(sql=f"SELECT job_id FROM pgbus_celery_ids WHERE {_OF_JOBS} AND started > 0")
+_BELONGS_TO_JOBS = "(task_id, job_id) IN (SELECT * FROM unnest(%(task_ids)s::text[], %(ids)s::bigint[]))"
+STARTED = Statement(sql=f"SELECT job_id FROM pgbus_celery_ids WHERE {_BELONGS_TO_JOBS} AND started > 0")
 
 # Makes START fail for the runs whose jobs this transaction has requeued, unless they have started already.
 PREVENT_START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids AS ids
     SET started = 1 - (SELECT delivery FROM pgbus_messages WHERE id = ids.job_id)
-    WHERE {_OF_JOBS} AND coalesce(started, 0) <= 0
+    WHERE {_BELONGS_TO_JOBS} AND coalesce(started, 0) <= 0
     """,
     locks=("celery_ids",),
 )
 
+# A worker repeats this while an errback runs, so that the backup becomes due only if the worker is gone.
 POSTPONE_BACKUPS = Statement(
     sql="""
     UPDATE pgbus_delayed
@@ -224,11 +247,12 @@ LOCK_JOB = Statement(
     locks=("messages",),
 )
 
+# Keeps a run that seemed lost from taking its job back while the job's failure is reported.
 LOCK_DEAD = Statement(
     sql="SELECT id FROM pgbus_dead_letters WHERE id = %(id)s::bigint FOR SHARE", locks=("dead_letters",)
 )
 
-_CLAIM = """%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6), %(attempts)s::int, %(errors)s::jsonb,
+_CLAIM_VALUES = """%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6), %(attempts)s::int, %(errors)s::jsonb,
     %(worker)s::uuid, statement_timestamp() + %(lease)s::interval, true"""
 _CLAIM_COLUMNS = "delivery, claimed_at, attempts, errors, worker, leased_until, started"
 
@@ -236,7 +260,7 @@ _CLAIM_COLUMNS = "delivery, claimed_at, attempts, errors, worker, leased_until, 
 TAKE_BACK = Statement(
     sql=f"""
     UPDATE pgbus_messages
-    SET ({_CLAIM_COLUMNS}) = ({_CLAIM})
+    SET ({_CLAIM_COLUMNS}) = ({_CLAIM_VALUES})
     WHERE id = (SELECT id FROM pgbus_messages WHERE id = %(id)s::bigint FOR NO KEY UPDATE SKIP LOCKED)
       AND (SELECT started FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = %(id)s::bigint)
           = %(delivery)s::int
@@ -257,7 +281,7 @@ TAKE_BACK_DEAD = Statement(
         WHERE task_id = %(task_id)s::text AND job_id = (SELECT id FROM gone)
     )
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints, enqueued_at, {_CLAIM_COLUMNS})
-    SELECT id, queue, priority, task, backend, payload, constraints, enqueued_at, {_CLAIM}
+    SELECT id, queue, priority, task, backend, payload, constraints, enqueued_at, {_CLAIM_VALUES}
     FROM gone
     """,
     locks=("dead_letters", "celery_ids"),
@@ -332,6 +356,7 @@ REVOKED = Statement(
     sql="SELECT task_id FROM pgbus_celery_ids WHERE job_id = 0 ORDER BY check_at DESC LIMIT %(limit)s::int"
 )
 
+# The next page of the Celery jobs that a purge of their queue cancels.
 WAITING = Statement(
     sql=f"""
     SELECT id

@@ -1,4 +1,10 @@
-"""Store a job under its Celery id exactly once, even if the connection is lost on the way."""
+"""
+Store a job under its Celery id exactly once, even if the connection is lost on the way.
+
+A row of `pgbus_celery_ids` ties the Celery id to the job, and one more ties each chain, group or chord (*canvas*) that the
+job is part of. After a lost reply, the sender must find out whether its job exists. For a plain job, one statement inserts
+both, and the row gets a random *mark* to look for. Any other job gets its id first, and is looked up by that.
+"""
 
 from __future__ import annotations
 
@@ -27,22 +33,25 @@ from django_pgbus.tasks import create
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
 NO_MARK: Final = timedelta()
 CLOCK_MARGIN: Final = timedelta(seconds=10)  # After a failover, another server's clock tells the time.
-# How long a send at once waits for a key of a converted task. The caller's own transaction may hold that key.
+# How long a send outside the caller's transaction waits for a key of its task's rules. That transaction may hold the key.
 KEY_TIMEOUT: Final = "5s"
 
 
 def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedelta = NO_MARK) -> AdmissionResult:
     """Create a job under its Celery id on this thread's connection, and set `job.id`."""
-    params: dict[str, Any] = {"task_id": task_id, "keep": _keep()}
-    register, send, send_later = sql.REGISTER, sql.SEND, sql.SEND_LATER
-    if canvas := canvases.ids_in(job.payload):
+    params: dict[str, Any] = {"task_id": task_id, "keep": _row_lifetime()}
+    if canvas_ids := canvases.ids_in(job.payload):
         register, send, send_later = sql.REGISTER_MEMBER, sql.SEND_MEMBER, sql.SEND_MEMBER_LATER
-        params["canvas"] = json.dumps(canvas, ensure_ascii=False)
+        params["canvas"] = json.dumps(canvas_ids, ensure_ascii=False)
+    else:
+        register, send, send_later = sql.REGISTER, sql.SEND, sql.SEND_LATER
     if create.is_plain(job, source):
         [outcome] = create.create([job], source, inserting.Allocation(send, send_later, params | {"mark": mark}))
         job.id = outcome.id if isinstance(outcome, Enqueued) else None
         return outcome
-    [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.
+
+    # A mark would say that the job exists, which it does not yet.
+    [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)
     if not job.batch:
         return create.create([job], source)[0]
     with transaction.atomic(using=database()), bounded():
@@ -58,34 +67,36 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
     A lost connection is replaced at once, because an idle one may have been closed long ago. `pauses` has the seconds to
     wait before each further try.
     """
-    mark, began = timedelta(microseconds=1 + secrets.randbelow(999_999)), time.monotonic()
+    mark = timedelta(microseconds=1 + secrets.randbelow(999_999))
+    began = time.monotonic()
 
-    def first() -> AdmissionResult | None:
+    def insert() -> AdmissionResult | None:
         if not (leaves_transaction and job.constraints.rules):
             return store(job, task_id, mark=mark)
         with transaction.atomic(using=database()), bounded():
             set_lock_timeout(KEY_TIMEOUT)
             return store(job, task_id)
 
-    def again() -> AdmissionResult | None:
+    def find_or_insert() -> AdmissionResult | None:
         if job.id is not None:
-            return None if FIND.row(id=job.id) else first()
+            return None if FIND.row(id=job.id) else insert()
         within = timedelta(seconds=time.monotonic() - began) + CLOCK_MARGIN
-        if found := sql.FIND_SENT.row(task_id=task_id, mark=mark, keep=_keep(), within=within):
-            job.id = found.job_id
+        if row := sql.FIND_SENT.row(task_id=task_id, mark=mark, keep=_row_lifetime(), within=within):
+            job.id = row.job_id
             return None
-        return first()
+        return insert()
 
-    attempt, pauses = first, chain([0.0], pauses)
+    pauses = chain([0.0], pauses)
+    attempt = insert
     while True:
         try:
-            return connecting.call(attempt, apart=leaves_transaction or attempt is again)
+            return connecting.call(attempt, outside_transaction=leaves_transaction or attempt is find_or_insert)
         except Error as error:
             if not is_connection_loss(error) or is_login_failure(error) or (pause := next(pauses, None)) is None:
                 raise
         time.sleep(pause)
-        attempt = again
+        attempt = find_or_insert
 
 
-def _keep() -> timedelta:
+def _row_lifetime() -> timedelta:
     return timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)

@@ -45,21 +45,22 @@ def locks_when_sent(task: Any) -> bool:
         if "on_commit" in names:  # The later classes are not called before the commit.
             return False
         is_locking = any(map(LOCK_NAME.search, names)) or {"cache", "add"} <= names
-        if is_locking and not any("advisory" in name for name in names):
+        if is_locking and not any("advisory" in name for name in names):  # An advisory lock is PostgreSQL's own.
             return True
     return False
 
 
 def _names_used(base: type, methods: set[str]) -> set[str]:
     """Return the global and attribute names in some methods of a class, and in its methods that those refer to."""
-    found: set[str] = set()
+    names: set[str] = set()
     pending = list(methods)
     while pending:
         method = vars(base).get(pending.pop())
         if inspect.isfunction(method) and (code := getattr(inspect.unwrap(method), "__code__", None)):
-            pending += (new := _names_in(code) - found)
-            found |= new
-    return found
+            new_names = _names_in(code) - names
+            pending += new_names
+            names |= new_names
+    return names
 
 
 def _names_in(code: CodeType) -> set[str]:

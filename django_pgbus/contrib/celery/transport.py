@@ -1,4 +1,9 @@
-"""The kombu transport behind `pgbus://`."""
+"""
+The kombu transport behind `pgbus://`, through which Celery publishes each message.
+
+A task message becomes a job. A message to an exchange whose name ends in ".pidbox" is a control command, such as `revoke`
+or `ping`. The sender carries it out itself, and then reads the replies from a ".pidbox" queue.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +33,11 @@ class Channel(receiving.Channel):
     @as_send_errors()
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         """Store a task message, or carry out a control command."""
+        # This adds the exchange and the routing key to `delivery_info`, as for any virtual transport of kombu.
+        # Test: test_running.py::test_the_request_is_complete
         self._inplace_augment_message(message, exchange, routing_key)
         if exchange.endswith(".pidbox"):
-            self._command(message)
+            self._run_command(message)
             return
         sender = caller.find()
         if exchange == sender.app.conf.event_exchange:
@@ -38,14 +45,18 @@ class Channel(receiving.Channel):
         priority = max(int(message["properties"].get("priority") or 0), 0)
         # Higher priorities run first, as on RabbitMQ. These options exist only for Redis, where lower ones do.
         is_reversed = {"priority_steps", "queue_order_strategy"} & self.connection.client.transport_options.keys()
+        priority = min(priority, TASK_MAX_PRIORITY)
         for queue in self._queues(sender.app, exchange, routing_key):
-            sending.send(queue, message, min(priority, TASK_MAX_PRIORITY) * (-1 if is_reversed else 1), sender)
+            sending.send(queue, message, -priority if is_reversed else priority, sender)
 
     def _queues(self, app: Any, exchange: str, routing_key: str) -> list[str]:
         """Return the queues that a message is routed to. Bind the app's queues first, as Celery's workers would have."""
-        for queue in list(app.amqp.queues.values()) if exchange else ():
-            if not isinstance(queue, Broadcast):
-                maybe_declare(queue, self)
+        if exchange:  # Without one, the routing key is the queue's name.
+            for queue in list(app.amqp.queues.values()):
+                if not isinstance(queue, Broadcast):
+                    maybe_declare(queue, self)
+        # `_lookup()` returns the names of the bound queues whose routing key matches.
+        # Test: test_sending.py::test_exchanges_route_to_every_bound_queue
         queues = sorted(filter(None, self._lookup(exchange, routing_key)))
         if not queues or any(queue.startswith("bcast.") for queue in queues):
             raise InvalidQueue(
@@ -61,15 +72,19 @@ class Channel(receiving.Channel):
         except KeyError as error:
             raise InvalidQueue(f"The exchange {exchange!r} must be direct, topic or fanout, got {error}.") from None
 
-    def _command(self, message: dict[str, Any]) -> None:
+    def _run_command(self, message: dict[str, Any]) -> None:
         command = serialization.loads(message["body"], message["content-type"], message["content-encoding"], force=True)
         if "method" not in command:
             return  # It is the reply of a `celery worker` that reads from another broker. Nothing can receive it here.
         replies = connecting.call(control.replies, command["method"], command["arguments"], command["destination"])
         serializer = serialization.registry.type_to_name[message["content-type"]]
+        # kombu needs a unique tag on each message that it delivers, and fetches a queue's next message with `_get()`.
+        # Test: test_control.py::test_ping_lists_the_live_workers_that_run_celery_jobs
         _local.replies = [
-            self.prepare_message(body, 0, kind, encoding, properties={"delivery_tag": self._next_delivery_tag()})
-            for kind, encoding, body in (serialization.dumps(reply, serializer) for reply in replies)
+            self.prepare_message(
+                body, 0, content_type, encoding, properties={"delivery_tag": self._next_delivery_tag()}
+            )
+            for content_type, encoding, body in (serialization.dumps(reply, serializer) for reply in replies)
         ]
 
     def _get(self, queue: str, timeout: float | None = None) -> Any:
@@ -82,11 +97,11 @@ class Channel(receiving.Channel):
 
     def queue_declare(self, queue: Any = None, *, passive: bool = False, **kwargs: Any) -> Any:
         """Declare a queue and count its waiting jobs. The declaration that precedes a send counts nothing."""
-        declared = super().queue_declare(queue, passive, **kwargs)
+        declaration = super().queue_declare(queue, passive, **kwargs)
         if not passive and caller.is_setting_up_queue():
-            return declared
-        count = connecting.call(control.size, sending.queue_name(declared.queue))
-        return declared._replace(message_count=count)
+            return declaration
+        count = connecting.call(control.size, sending.queue_name(declaration.queue))
+        return declaration._replace(message_count=count)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:  # noqa: FBT001, FBT002
         """Purge a queue, unless `if_empty` is set. A queue of length 0 may still have delayed jobs."""
@@ -94,6 +109,8 @@ class Channel(receiving.Channel):
             super().queue_delete(queue, if_unused, **kwargs)
 
     def _purge(self, queue: str) -> Any:
+        # kombu calls this for `queue_purge()`, and returns its number.
+        # Test: test_control.py::test_purge_cancels_only_the_waiting_celery_jobs_of_a_queue
         return connecting.call(control.purge, sending.queue_name(queue))
 
 

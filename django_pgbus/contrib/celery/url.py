@@ -23,29 +23,37 @@ def url_problem(url: str) -> str | None:
 
 
 def address_problem(host: str | None, port: Any, name: str | None) -> str | None:
-    """Return the same for the parts of a URL. A part that the URL omits, or that DATABASES leaves to libpq, matches."""
+    """Return why these parts of a URL are refused, or None. The URL may omit any, and DATABASES may omit the name."""
     alias = database_alias()
-    ours, name = connections[alias].settings_dict, (name or "").strip("/")
+    database_settings = connections[alias].settings_dict
+    name = (name or "").strip("/")
     if host in {alias.lower(), "localhost"} and not (name or port):  # "localhost" is also kombu's default.
         return None
-    wrong = []
-    if host and _host(host) not in map(_host, str(ours["HOST"]).split(",")):
-        wrong.append(f"the host {host!r} instead of {ours['HOST'] or 'localhost'!r}")
-    if port and str(port) not in str(ours["PORT"] or 5432).split(","):
-        wrong.append(f"the port {port} instead of {ours['PORT'] or 5432}")
-    if name and ours["NAME"] and name != ours["NAME"] and not _is_test_database_of(name, ours):
-        wrong.append(f"the database {name!r} instead of {ours['NAME']!r}")
-    if not wrong:
+    differences = []
+    if host and _normalized_host(host) not in map(_normalized_host, str(database_settings["HOST"]).split(",")):
+        differences.append(f"the host {host!r} instead of {database_settings['HOST'] or 'localhost'!r}")
+    if port and str(port) not in str(database_settings["PORT"] or 5432).split(","):
+        differences.append(f"the port {port} instead of {database_settings['PORT'] or 5432}")
+    if (
+        name
+        and database_settings["NAME"]
+        and name != database_settings["NAME"]
+        and not _is_test_database_of(name, database_settings)
+    ):
+        differences.append(f"the database {name!r} instead of {database_settings['NAME']!r}")
+    if not differences:
         return None
     return (
-        f"The broker URL names {' and '.join(wrong)}. The pgbus broker always uses DATABASES[{alias!r}]. Set the URL to "
-        "'pgbus://', and choose another database with PGBUS['DATABASE']."
+        f"The broker URL names {' and '.join(differences)}. The pgbus broker always uses DATABASES[{alias!r}]. "
+        "Set the URL to 'pgbus://', and choose another database with PGBUS['DATABASE']."
     )
 
 
-def _host(host: str) -> str:
+def _normalized_host(host: str) -> str:
     return "" if host.lower() in LOCAL_HOSTS or host.startswith("/") else host.lower()
 
 
-def _is_test_database_of(name: str, ours: dict[str, Any]) -> bool:
-    return is_test_run() and str(ours["NAME"]).startswith(ours["TEST"]["NAME"] or f"test_{name}")
+def _is_test_database_of(name: str, database_settings: dict[str, Any]) -> bool:
+    return is_test_run() and str(database_settings["NAME"]).startswith(
+        database_settings["TEST"]["NAME"] or f"test_{name}"
+    )
