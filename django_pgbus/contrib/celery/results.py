@@ -227,7 +227,7 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
     if isinstance(backend, DisabledBackend | RPCBackend):  # Reading an RPC result would take it from its sender.
         return
     # Celery's `get_many()` waits for results, and only some backends have it. So these branches read the storage.
-    # Test: test_live.py::test_many_results_take_one_query_for_the_jobs_and_one_for_the_backend
+    # Test: test_live.py::test_progress_and_value_come_from_the_backend
     if hasattr(backend, "TaskModel"):  # django-celery-results
         manager = backend.TaskModel.objects
         # A replica could still lack the result of a job that has ended.
@@ -236,6 +236,7 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
         return
     if isinstance(backend, BaseKeyValueStoreBackend):
         with suppress(NotImplementedError):
+            # Test: test_live.py::test_a_result_is_read_from_its_own_backend_which_may_fail
             keys = [backend.get_key_for_task(id) for id in ids]
             values = backend.mget(keys)
             if hasattr(values, "get"):  # Some backends return a mapping by key, and others a list.

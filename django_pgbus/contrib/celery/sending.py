@@ -222,7 +222,7 @@ def _note_default_reprs(args: Any, kwargs: Any) -> None:
     Note the reprs that Celery gives these arguments. If the message has others, the caller has set them.
 
     This repeats how Celery calls `saferepr()`. If the two differ, every job hides its arguments.
-    Test: test_display.py::test_the_admin_finds_and_shows_a_job
+    Test: test_display.py::test_the_tools_accept_a_celery_id
     """
     app = caller.find().app
     levels = app.conf.get("task_repr_maxlevels", 3)
