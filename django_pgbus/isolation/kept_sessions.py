@@ -87,7 +87,8 @@ def keep(connection: Any) -> bool:
     if state.is_pooled or getattr(session, "_pool", None):
         return False
 
-    # A positive CONN_MAX_AGE has fixed the session's end already, in Django's `close_at`.
+    # A positive CONN_MAX_AGE wins over the idle timeout. Django has counted it from the connect, and stored the end in
+    # `close_at`. A session that is past that end is left for Django to close.
     now = time.monotonic()
     expires_at = connection.close_at if max_age else now + idle_timeout
     if expires_at is None or expires_at <= now:

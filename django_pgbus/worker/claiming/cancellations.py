@@ -21,7 +21,6 @@ from django_pgbus.queues.message import Delivery, identity_of
 
 # The interval between polls for cancel requests. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
-# Do not poll for a job that was claimed less than this long ago. Short jobs then cost no extra query.
 MIN_AGE_SECONDS: Final = 0.2
 
 

@@ -25,9 +25,9 @@ class DueTimes:
 
     def __init__(self) -> None:
         self._due_at: dict[str, float] = {}  # by queue
-        self.soonest = float("inf")  # the earliest time in `_due_at`
-        self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
-        self.read_at = float("inf")  # when to read them
+        self.soonest = float("inf")
+        self._queues_to_read: set[str] = set()
+        self.read_at = float("inf")  # The consumer wakes at this time, so that `take_due()` reads those queues.
         self._unannounced_until: dict[str, float] = {}  # by queue; the first poll after that time removes the entry
 
     def add(self, queue: str, seconds: float) -> None:
@@ -68,7 +68,7 @@ class DueTimes:
             self.add(queue, seconds)
 
     def take_due(self) -> dict[str, float]:
-        """Remove and return {queue: due time} for the queues that have a due job. The caller must see to its move."""
+        """Remove and return {queue: due time} for the queues that have a due job. The caller must have that job moved."""
         # If jobs were moved a moment ago, their queues' next due times are unknown.
         if time.monotonic() >= self.read_at:
             self._read_scheduled_queues()

@@ -45,8 +45,8 @@ class NotifiedJobs:
     def __init__(self) -> None:
         # The levels to claim from next, each with the queue position of the notified job, or NO_PARTICULAR_JOB.
         self.pending: dict[Level, int] = {}
-        self._forget_at: dict[Level, float] = {}  # when to forget that a notification named the level
-        self._recheck_at: dict[Level, float] = {}  # when to claim again, because a claim missed the notified job
+        self._forget_at: dict[Level, float] = {}
+        self._recheck_at: dict[Level, float] = {}
 
     def remember(self, level: Level) -> None:
         """Record that a notification named this level, so that it is not dropped just because a poll does not list it."""
@@ -98,10 +98,10 @@ class FastPoll:
         self._last_claim_started_at = 0.0
 
         # These decide the length of the pauses.
-        self._last_claimed_jobs: list[Delivery] = []  # the jobs of the last claim that was not empty
+        self._last_claimed_jobs: list[Delivery] = []  # An empty claim leaves this as it is.
         self._round_found_jobs = False
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
-        self._running_seconds = 0.0  # the time from `_idle_at` to the start of this round
+        self._running_seconds = 0.0
 
     def open(self, level: Level | None = None) -> None:
         """

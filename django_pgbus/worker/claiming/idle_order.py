@@ -29,8 +29,8 @@ MAX_CACHED_QUEUES: Final = 10_000  # the most queues for which the processes ahe
 class Peer(NamedTuple):
     """A live worker process."""
 
-    supervisor: str | None  # the id of its supervisor, if it has one
-    groups: tuple[QueueGroupSpec, ...]  # its queue groups, by number
+    supervisor: str | None
+    groups: tuple[QueueGroupSpec, ...]  # An announcement's numbers are indexes into this.
 
 
 @lru_cache(MAX_PEERS)
@@ -62,12 +62,12 @@ class IdleOrder:
         self._own_groups = own_groups
         self._find_peers = find_peers
 
-        self._peers: dict[str, Peer] = {}  # all live processes, by id
-        self.queue_peers: set[str] = set()  # the other processes that share a queue with this one
+        self._peers: dict[str, Peer] = {}  # by id, including this process
+        self.queue_peers: set[str] = set()
         # {process id: the numbers of its idle groups}, from the last in the order to the first.
         self._announcements: dict[str, list[int]] = {}
-        self._going_last: set[str] = set()  # the processes whose newest announcement put them last
-        self.announced_idle: list[int] = []  # the numbers of the groups that this process last announced as idle
+        self._going_last: set[str] = set()
+        self.announced_idle: list[int] = []  # group numbers, as this process last sent them
 
         # `processes_ahead(queue)` caches its results. Every method that changes a field above must clear the cache.
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
@@ -78,6 +78,7 @@ class IdleOrder:
         if peers == self._peers:
             return
 
+        # Drop only the processes that were listed before. A new one can announce itself before a heartbeat lists it.
         for id in self._peers.keys() - peers.keys():
             self._announcements.pop(id, None)
         self._going_last &= self._announcements.keys()

@@ -29,7 +29,7 @@ class KnownLevels:
         return any(group.spec.serves(queue) for group in self._groups)
 
     def is_known_and_unpaused(self, level: Level) -> bool:
-        """Return whether jobs may be claimed from this level."""
+        """A pause shows here only after the next poll."""
         return level in self.known and not self.known[level]
 
     def served_queues(self) -> list[str]:

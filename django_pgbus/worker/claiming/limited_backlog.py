@@ -32,8 +32,8 @@ class LimitedBacklog:
     """Remembers the queue of the last claimed job that had waited behind a limit."""
 
     def __init__(self) -> None:
-        self._queue: str | None = None  # that job's queue, or None if no backlog is known
-        self._claimed_at = 0.0  # when that job was claimed
+        self._queue: str | None = None  # None if no backlog is known
+        self._claimed_at = 0.0
 
     def on_claimed(self, deliveries: list[Delivery], now: float) -> None:
         """Record a backlog if one of these newly claimed jobs has waited behind a limit."""

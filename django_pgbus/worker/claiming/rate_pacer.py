@@ -45,14 +45,11 @@ class RatePacer:
         on_capacity: wakes the consumer to claim again.
         """
         self._reserved = reserved
-        # A backlog orders its heads as the group orders its queues (`rank`, `lead`), and skips the tasks that belong to
-        # the group's other pool (`accepts`).
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
-        # {group: {level: id of its first ready job}}. `choose()` compares these ids to detect ready jobs that are stuck.
+        # `choose()` compares these job ids with the next ones, to detect ready jobs that are stuck.
         self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())
-        # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
-        self.paced = PacedJobs(on_capacity)
+        self.paced = PacedJobs(on_capacity)  # Its timer thread and the pools' threads write it too.
 
     def refresh(self) -> None:
         """Give back unspent tokens, read the backlogs if it is time, and prepare the groups for jobs that are due soon."""
@@ -92,8 +89,8 @@ class RatePacer:
         if self._backlogs[group].has_due:
             return True
 
-        # Each claimed job that waits for its token will need a thread. If there is such a job, a free thread is spare only
-        # if the group has more free threads than such jobs.
+        # Each claimed job that waits for its token will need a thread, so only the free threads beyond that number are
+        # spare. The minimum of 1 gives False if no job waits, even when no thread is free.
         waiting_for_token = self.paced.count_held(group)
         return waiting_for_token >= max(1, group.free_threads())
 
@@ -114,7 +111,9 @@ class RatePacer:
             return 0  # A rate-limited job would overtake a prefetched job that should start first.
 
         room = group.capacity()
-        if not group.has_children:  # In the process pool, a rate-limited job is claimed only for a free child.
+        # A group that prefetched jobs have filled has no capacity, but still has room to overtake. The process pool does
+        # not use that room, because it claims a rate-limited job only for a free child.
+        if not group.has_children:
             room = max(room, room_to_overtake)
 
         # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.

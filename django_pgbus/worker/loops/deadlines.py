@@ -33,7 +33,7 @@ class DeadlineLoop(Loop):
         self._watch = watch
         self._on_stuck = on_stuck
         self._check_leases = check_leases
-        self._next_check_at = 0.0  # the monotonic time at which to check the leases again
+        self._next_check_at = 0.0  # a monotonic time
         self._next_step_at = float("inf")  # the monotonic time by which this loop expects to run again
 
     def step(self) -> float:

@@ -32,7 +32,7 @@ MAX_YIELD_SECONDS: Final = 300.0
 class _Delay(RunState):
     """Attached to a job whose success has been set aside."""
 
-    first_failed_at: float = field(default=math.inf, metadata=LOCAL)  # monotonic time of the first failed write
+    first_failed_at: float = field(default=math.inf, metadata=LOCAL)  # a monotonic time
 
 
 def was_delayed(delivery: Delivery) -> bool:
@@ -45,7 +45,7 @@ class DelayedSuccesses:
 
     def __init__(self) -> None:
         self._waiting: dict[Delivery, Success] = {}  # the one that was tried longest ago comes first
-        self._last_stored_at = -math.inf  # when the completer last stored any success
+        self._last_stored_at = -math.inf
 
         # These two describe the present trouble, which ends when a success is stored and none is left waiting.
         self._failing_since = math.inf

@@ -24,7 +24,6 @@ from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.sweeps import SWEEPS
 
-# Seconds between checks of whether this process has been elected to run the maintenance.
 ELECTION_CHECK_SECONDS: Final = 5.0
 BATCH_PAUSE_SECONDS: Final = 0.1  # before the next batch of a sweep that has more rows to process
 
@@ -44,9 +43,10 @@ class Dispatcher(ConnectedLoop):
         self._began = time.monotonic()
         self._due_at = {sweep.name: 0.0 for sweep in sweeps}
 
-        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed.
-        self._never_finished = set(self._due_at)  # the names of the sweeps that have not
-        self.swept_at: float | None = None  # the monotonic time at which the last of them did
+        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed. `swept_at` is
+        # None until then, and afterwards the monotonic time of that moment.
+        self._never_finished = set(self._due_at)
+        self.swept_at: float | None = None
 
     def step(self) -> float:
         """Run the due sweeps if this process is the dispatcher. Otherwise close the connection."""

@@ -38,7 +38,7 @@ class ListenLoop(Loop):
         self._on_notifications = on_notifications
         self._on_connected = on_connected
         self._next_test_at = 0.0  # monotonic time
-        # Whether the last test notification has arrived. None until the present connection has been tested.
+        # None until the present connection has been tested. The consumer relies on notifications only while this is True.
         self.is_receiving: bool | None = None
 
         # The wait for notifications also watches `_stop_receiver`, so `stop()` can end it by shutting down `_stop_sender`.
