@@ -81,7 +81,7 @@ from which the run time is measured. Each step that must not count, such as an i
     Field              Means                            Set by                        Read by
     started            errors are the function's own    the executor                  deciding.py, endings.py
     layers             the middleware of a sync job     `wrapping.attach()`           the executor, wrapping.py
-    seconds_entering   seconds spent entering that      wrapping.py                   the executor
+    seconds_entering_middleware                         wrapping.py                   the executor
     is_entering        entering it has not succeeded    wrapping.py                   wrapping.py
     observers          middleware with `on_outcome()`   `wrapping.attach()`; emptied  the executor, concluding.py
                        that has yet to be told          once told, or if not to be

@@ -133,7 +133,7 @@ def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Req
 class ErrorDetails(RunState):
     """What features add to the stored error of a run. A circuit breaker keeps its count of the job's failures there."""
 
-    # Further keys of the entry.
+    # `error_entry()` merges these in last, so they replace keys of the same name.
     members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
 
 
@@ -161,7 +161,7 @@ def outcome_of_failure(
     Return a retry after `delay` seconds, or a dead letter if `delay` is None.
 
     `retry` is given if a Celery task has retried itself, and has the job's next payload.
-    `is_excused` says that a feature has granted an uncounted retry.
+    With `is_excused`, a retry that is stored as "snoozed" is still traced as a failure.
     """
     delivery = invocation.delivery
     ran_for = ended - invocation.began

@@ -68,7 +68,7 @@ class PoolCall:
     """Workflows need to know who has read the exception of a pool call."""
 
     def __init__(self) -> None:
-        self.parent = current_pool_call()  # the pool call that has submitted this one
+        self.parent = current_pool_call()  # None unless another pool call has submitted this one
         self._submitted_at = time.monotonic()
         self._held_while_running = threading.Lock()
         self.has_raised = False
@@ -146,7 +146,8 @@ _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 # identity does not keep the job alive.
 _last_ended_identity: Final[deque[DeliveryIdentity]] = deque(maxlen=1)
 
-# Takes a scope, an executor and a call, and returns the call that the executor runs. Only a worker has scopes and sets this.
+# In a worker, `isolation/interception.py` sets this. It takes a scope, an executor and a call, and wraps the call so that it
+# runs in that scope and is stopped with the job.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
 
 
@@ -339,7 +340,6 @@ def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any
 
 
 def _bind(origin: _Origin, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
-    """An optional callback may be None."""
     return None if function is None else partial(_run_for, origin, function)
 
 
@@ -474,7 +474,7 @@ def submit_to_processes(
     if run_scope is None:  # Outside a worker, nothing stops a job's processes.
         return submit_to_pool()
 
-    # `isolation/interception.py` records the scope in which a pool was created.
+    # `isolation/interception.py` records the scope in which a pool was created. The job's own pool stops with the job.
     if getattr(executor, "pgbus_scope", None) is run_scope:
         return submit_to_pool()
 
@@ -495,7 +495,7 @@ def submit(
         args = (kwargs.pop("fn"),)
 
     # Without a function, the original raises the TypeError. An InterpreterPoolExecutor, which is a subclass, pickles the
-    # call, and our wrappers cannot be pickled.
+    # call, and our wrappers cannot be pickled. The pool may still start a thread, which `_call_pool()` keeps out of the job.
     if not args or type(executor).__name__ == "InterpreterPoolExecutor":
         return _call_pool(original, executor, *args, **kwargs)
 
@@ -503,15 +503,17 @@ def submit(
     # partial() would refuse what is not callable here. Pass that on, so that the future gets the TypeError as usual.
     function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]
     if run_scope is not None and prepare_pool_call is not None:
+        # A worker sets this hook. It gives the call the job's scope and reserved connections, and drops the call if the job
+        # is stopped while the call is queued.
         function = prepare_pool_call(run_scope, executor, function)
     if origin is not None:
         function = partial(pool_call.run, function)  # records whether the call raises, which a workflow may ask
-    function = partial(_run_for, origin, function)
+    function = partial(_run_for, origin, function)  # With no origin, this hides any job in the thread's own context.
 
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.
     future = scope.outside_job(partial(_call_pool, original, executor, function))
     if origin is not None:
-        future.pgbus_call = pool_call
+        future.pgbus_call = pool_call  # `read_future()` records the future's readers there.
         _track(origin.job, future)
     return future
 

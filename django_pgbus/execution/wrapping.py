@@ -160,9 +160,8 @@ def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
     job_outcome = _public_outcome(invocation, outcome)
     invocation.error = None  # The error's traceback refers to the invocation, which would make a reference cycle.
 
-    # Each observer must be told only once.
     observers = invocation.observers
-    invocation.observers = ()
+    invocation.observers = ()  # A run may be concluded again, and each observer must be told only once.
     for middleware, context in reversed(observers):
         with _logging_errors(invocation):
             middleware.on_outcome(context, job_of(invocation), job_outcome)
@@ -188,12 +187,12 @@ def _public_outcome(invocation: Invocation, outcome: Outcome) -> JobOutcome:
 
 
 def run_inside(
-    invocation: Invocation, attempt: Callable[[], T], watch: TimeoutWatch, on_armed: Callable[[], None]
+    invocation: Invocation, attempt: Callable[[], T], watch: TimeoutWatch, wake_watch: Callable[[], None]
 ) -> T:
     """
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
-    `watch` enforces the job's time limits, and `on_armed` wakes its thread, so that it learns of a new limit.
+    The thread that enforces the time limits of `watch` sleeps until the next one, so each new limit needs `wake_watch()`.
     `_wrapped_async()` is the twin for async jobs.
     """
     runnable = invocation.runnable
@@ -209,12 +208,12 @@ def run_inside(
                     _enter(invocation, runnable, exits)
                 else:
                     enter = partial(_enter, invocation, runnable, exits)
-                    _enter_within_timeout(invocation, timeout, enter, watch, on_armed)
+                    _enter_within_timeout(invocation, timeout, enter, watch, wake_watch)
                 result = attempt()
             finally:
                 # Interrupting a middleware's exit could leave the job's context behind in this thread. So the exit is
                 # subject only to the later hard limit, at which the process is ended.
-                hard_limit.enter_context(watch.awaiting(invocation.delivery, timeout, on_armed))
+                hard_limit.enter_context(watch.awaiting(invocation.delivery, timeout, wake_watch))
     except BaseException as error:
         # Say a transactional job has committed its work and its success, and a middleware then raises on exit. The job
         # cannot fail any more, so the error is only logged.
@@ -225,21 +224,26 @@ def run_inside(
 
 
 def _enter_within_timeout(
-    invocation: Invocation, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
+    invocation: Invocation,
+    timeout: float,
+    enter: Callable[[], None],
+    watch: TimeoutWatch,
+    wake_watch: Callable[[], None],
 ) -> None:
     try:
         watch.arm(invocation.delivery, timeout)
-        on_armed()
+        wake_watch()
         enter()
     finally:
         try:
             watch.disarm()
         except BaseException:
-            watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() short.
+            # The timeout may have cut the first disarm() short. A thread that stayed armed would reach its hard limit.
+            watch.disarm()
             raise
 
     # The executor subtracts this from the timeout of the function.
-    invocation.seconds_entering = time.monotonic() - invocation.began
+    invocation.seconds_entering_middleware = time.monotonic() - invocation.began
 
 
 def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None:
