@@ -47,11 +47,7 @@ class BackgroundThreads:
     """The threads of the loops, and the health of every thread that the process needs."""
 
     def __init__(self, health_of_pools: Iterable[ThreadHealth], on_trouble: Callable[[], None]) -> None:
-        """
-        `health_of_pools` covers the threads that run jobs and stream handlers.
-
-        A thread that fails calls `on_trouble`, which wakes the main thread.
-        """
+        """A thread that fails calls `on_trouble`, which wakes the main thread."""
         self._threads: dict[Loop, threading.Thread] = {}  # the loops that have started, in that order
         self._outage = Outage()
         self.troubles: list[str] = []  # as of the latest `check()`

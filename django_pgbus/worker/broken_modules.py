@@ -26,7 +26,6 @@ class BrokenModules:
         self._unchecked_errors = import_errors  # They count as broken until the stored releases show otherwise.
         self.names: set[str] = set()
         self.postponed_job_count = 0
-        # These count as broken for good, because only a restart would declare their schedules and rules.
         self._broken_at_start: set[str] = set()
 
     def check(self) -> None:
@@ -63,7 +62,8 @@ class BrokenModules:
 
     def note_success(self, task: str) -> None:
         """Learn from a job that has succeeded that its module can be imported again."""
-        for module in self.names - self._broken_at_start:  # Only a restart would declare their schedules and rules.
+        # A module that failed at the start stays broken, because only a restart would declare its schedules and rules.
+        for module in self.names - self._broken_at_start:
             if task.startswith(f"{module}."):
                 self.names.discard(module)
 

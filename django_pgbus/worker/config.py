@@ -52,7 +52,7 @@ class PoolDefaults(NamedTuple):
     For example, the Celery integration passes on Celery's settings for the worker's concurrency and its children.
     """
 
-    tasks: frozenset[str] = frozenset()  # the tasks that run in children
+    tasks: frozenset[str] = frozenset()  # These run in children even if the worker's default pool is that of threads.
     children: int | None = None  # in all worker processes together
     max_jobs: int | None = None  # of each child
     max_memory: int | None = None  # of each child, in bytes
@@ -75,7 +75,7 @@ class QueueGroupSpec:
     threads: int
     excluded: tuple[str, ...] = ()
     children: int = field(default=1, compare=False)  # the size of the group's process pool, if it has one
-    takes_turns: bool = False  # whether all its queues have the same rank
+    takes_turns: bool = False  # With `-Q`, the order of `queues` gives none of them priority.
     # Whether the group may claim jobs before a thread is free for them. It is False for a group that is written with
     # ": 1", whose user expects the jobs in order: a prefetched job that is requeued would go to the end of its queue.
     prefetches: bool = field(default=True, compare=False)
@@ -142,14 +142,14 @@ class ProcessPlan:
     beat: float
     poll: float  # the interval while the process is idle
     grace: float  # how long running jobs may take to finish in a shutdown
-    # Whether `--grace` or SHUTDOWN_GRACE was set. If not, a Celery task may outlast the grace period.
+    # Unless `--grace` or SHUTDOWN_GRACE is set, a Celery task may outlast the grace period.
     is_grace_given: bool = False
     burst: bool = False
     reload: bool = False
     pool: str = THREAD  # for the sync jobs whose task does not choose
-    given_pool: str | None = None  # `--pool`, if it was given
+    given_pool: str | None = None  # Only `--pool`, and not the POOL setting, overrides Celery's `worker_pool`.
     process_tasks: frozenset[str] = frozenset()  # tasks that are known to choose the process pool
-    starts_children: bool = False  # whether to start the children before the first job needs one
+    starts_children: bool = False  # If False, a child starts only when a job needs one.
     # The process is replaced by a new one when it reaches one of these three limits.
     max_jobs: int | None = None
     max_memory: int | None = None
@@ -165,7 +165,8 @@ class ProcessPlan:
     # should run but has not imported.
     known_groups: tuple[tuple[str, str], ...] = ()
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
-    restores_subscriptions: bool = True  # those that an operator has removed
+    # False in a replacement process, so that a subscription which an operator has removed stays so until the next start.
+    restores_subscriptions: bool = True
     project: Project | None = None  # how to set up Django; None uses only the settings module
     # Pipes that let only the first process do a start-up step that is needed once; see `stages.once_per_worker()`.
     tickets: dict[str, Connection] | None = None
@@ -252,10 +253,10 @@ class WorkerPlan:
     process: ProcessPlan
     name: str
     processes: int = 1
-    preload: bool = False  # whether to fork the processes after the project is imported
+    preload: bool = False  # The processes then share the imported project's memory (`supervisor/preloading.py`).
     # The queue groups of each process. They can differ: `-c 5` on two processes gives one three threads, and the other two.
     shares: tuple[tuple[QueueGroupSpec, ...], ...] = ()
-    health: tuple[str, int] | None = None  # the host and port of the health endpoint
+    health: tuple[str, int] | None = None  # Without this address, nothing answers `/live` and `/ready`.
     time_limit: float | None = None  # seconds after which a burst stops as it does on SIGTERM
     # True if `runworker` was started from a shell, so that rerunning this program with the same arguments starts it again.
     from_command_line: bool = False
@@ -316,10 +317,13 @@ def make_plan(
     """
     Build a worker's configuration from the arguments, with defaults from the settings. Raise ValueError if it is invalid.
 
-    `events` adds a queue group for all event queues. Without `queues`, that is the only queue group. A worker that is
-    given queues consumes streams only if `streams` is given too. A worker that is given only `streams` serves no queues.
-    It runs all inboxes unless `inboxes` is given. `equal_queues` is `-Q`, and `concurrency` is `-c`. A child's limit
-    of 0 turns off that of the settings. `pool_defaults` are those of a feature that is not installed yet.
+    The arguments are the options of `runworker`, where `equal_queues` is `-Q` and `concurrency` is `-c`.
+
+    - If any of `queues`, `equal_queues`, `events` and `streams` is given, the worker serves only what they name.
+    - Inboxes are chosen separately: every worker reads all of those in the INBOXES setting, unless `inboxes` is given.
+    - A `child_max_jobs` or `child_max_memory` of 0 means no limit, even if Celery's settings have one.
+    - `pool_defaults` is no option. `pgbus celery-check` passes Celery's, to test them before the Celery integration is in
+      INSTALLED_APPS.
     """
     settings = get_settings()
 
@@ -332,11 +336,12 @@ def make_plan(
     _check_concurrency(sizes, settings.QUEUES if queues is None else queues)
     queues, streams = _queues_and_streams_to_serve(queues, streams, events=events)
 
-    # Asking the features imports the project's tasks. The reloader has no children, and its first process must survive a
-    # task module that cannot be imported.
+    # An installed feature's defaults replace `pool_defaults` as a whole, and the options override either. With `--reload`
+    # the features are not asked, because that imports the tasks, and the reloader must survive a broken task module.
     defaults = pool_defaults or PoolDefaults()
     if queues is not None and not reload:
         defaults = _pool_defaults_of_features(pool) or defaults
+    # Translate Celery's names only after asking the features: `worker_concurrency` applies to "threads", not "thread".
     if pool:
         pool = CELERY_POOLS.get(pool, pool)
 
@@ -434,7 +439,12 @@ def _pool_defaults_of_features(pool: str | None) -> PoolDefaults | None:
 def _divide_among_processes(
     queues: str, excluded: str, sizes: _Sizes, defaults: PoolDefaults, *, takes_turns: bool
 ) -> tuple[tuple[QueueGroupSpec, ...], ...]:
-    """Return the queue groups of each process. The sizes apply to the groups that have no count of their own."""
+    """
+    Return the queue groups of each process.
+
+    A group's own count, as in `mail: 10`, wins. Next come `--threads`, `-c`, a feature's `defaults`, and lastly the
+    THREADS setting for threads and the number of CPUs for children.
+    """
     total_threads = sizes.concurrency or defaults.threads
     shares = []
     for number in range(sizes.processes):
@@ -468,7 +478,7 @@ def _child_limit(option: int | None, default: int | None) -> int | None:
 
 
 def _preloads_by_default(*, forks_tasks: bool) -> bool:
-    """Return the setting `PRELOAD`. Without it, preload a project that `celery worker` would have forked too."""
+    """Return the setting `PRELOAD`. If that is unset, preload a project that `celery worker` would have forked too."""
     settings = get_settings()
     if settings.PRELOAD is not None:
         return settings.PRELOAD

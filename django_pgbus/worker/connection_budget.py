@@ -19,7 +19,7 @@ class ConnectionBudget:
     """What a process needs when all its threads are busy and all its consumer groups have a backlog."""
 
     threads: int  # including the children of the process pool
-    streams: str  # the names of its consumer groups and relays, as in `Worker.streams`
+    streams: str  # as in `Worker.streams`, which also lists relays
     has_schedules: bool = False
     has_inboxes: bool = False
 

@@ -43,10 +43,11 @@ _running_entry_point = False
 class Project:
     """The configuration that the supervisor sends to a worker process. Its repr omits settings, which may hold secrets."""
 
-    script: str | None = None  # path of the script that started the worker, usually manage.py
-    module: str | None = None  # name of the module instead, if the worker was started with `python -m`
+    # What to rerun if the settings do not load: usually manage.py, or the module of `python -m`. At most one is set.
+    script: str | None = None
+    module: str | None = None
     databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)  # parts of DATABASES, by alias
-    forbidden_aliases: tuple[str, ...] = ()
+    forbidden_aliases: tuple[str, ...] = ()  # Under a test, these have real data, so connecting to them raises.
     # Each setting is pickled separately, because unpickling a value may import code that needs the settings.
     configured: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `settings.configure()`
     overridden: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `override_settings()`

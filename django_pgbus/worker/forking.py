@@ -66,8 +66,8 @@ class Inherited:
 
     sockets: list[OpenSocket]
     threads: Counter[str]  # the threads that the fork should have, as `thread_names()` counts them
-    listeners: list[QueueListener]  # those that the fork must restart
-    handlers: list[SocketHandler | SysLogHandler]  # those that must connect again
+    listeners: list[QueueListener]  # only the running ones that read one of the `LOCAL_QUEUES`
+    handlers: list[SocketHandler | SysLogHandler]  # only those with a connection, so none that sends datagrams
 
     @property
     def addresses(self) -> list[str]:
@@ -117,7 +117,6 @@ def prepare() -> Inherited:
     return Inherited(
         sockets=open_sockets(),
         threads=thread_names(without=threads_serving_forks),
-        # The fork has its own copy of a local queue, and so must start its own thread to read it.
         listeners=[listener for listener in running_listeners if isinstance(listener.queue, LOCAL_QUEUES)],
         handlers=[handler for handler in handlers if _has_stream_socket(handler)],
     )

@@ -21,7 +21,7 @@ class Worker(models.Model):
     features = models.TextField(db_default="", editable=False)  # separated by commas; see queues/requirements.py
     release = models.CharField(max_length=32, null=True, editable=False)  # noqa: DJ001  (a fingerprint; see releases/)
     queues = models.TextField(_("queues"))
-    streams = models.TextField(_("streams"), db_default="")  # the consumer groups that it runs, as STREAM/GROUP
+    streams = models.TextField(_("streams"), db_default="")  # such as "ledger/totals, orders/mail"
     capacity = models.IntegerField(_("threads"))
     running = models.IntegerField(_("running jobs"), db_default=0)
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
@@ -46,8 +46,8 @@ class Election(models.Model):
     """The elected leader for a duty that only one process may perform. The `office` field names the duty."""
 
     office = models.CharField(max_length=50, primary_key=True)
-    worker = models.UUIDField()  # the leader's id
-    until = models.DateTimeField()  # the end of its term, which it keeps extending
+    worker = models.UUIDField()
+    until = models.DateTimeField()  # The leader keeps extending this. Once it has passed, any process may take over.
 
     class Meta:
         db_table = "pgbus_election"

@@ -1,9 +1,9 @@
 """
 `runworker --reload`: a single worker process that restarts when code changes. For development only.
 
-The *first process* runs the same command again as the *reloaded process*, and requeues the jobs that this one holds when it
-exits. It also watches the project's source files. Django's autoreloader alone would not do: it misses modules that failed
-to import, and it exits if `django.setup()` fails in any command but `runserver`.
+The *first process* runs the same command again as the *reloaded process*, and requeues the jobs that the latter leaves
+behind. The first process also watches the project's source files. Django's autoreloader alone would not do: it misses
+modules that failed to import, and it exits if `django.setup()` fails in any command but `runserver`.
 
 In the reloaded process, Django's autoreloader watches all other files, such as libraries and templates. It owns the main
 thread and the signal handlers, so the worker runs in another thread, without a supervisor or a health endpoint.
@@ -181,7 +181,8 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
             wait_for_migrations(shutdown, seconds=math.inf)
         if shutdown.stage == ShutdownStage.RUN:
             code = import_string(MAIN)(plan.process, worker, supervisor=None, reports=None, name=plan.name)
-            # Django's autoreloader would keep the process alive without a worker.
+            # Django's autoreloader would keep the process alive without a worker. The first process restarts this one at
+            # once after `RELOAD_CODE`, but after a failure only when a file is saved.
             if code == RECYCLE:
                 console.exit_now(RELOAD_CODE)
             if code == THREAD_FAILED:

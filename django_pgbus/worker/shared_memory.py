@@ -164,7 +164,7 @@ def cells_for(threads: int) -> int:
 
 # --- The vitals: hard limits, signs of life and lease renewals ----------------------------------------------
 
-# The number of running stream handlers for which the shared memory has room, in addition to the jobs.
+# The supervisor cannot enforce the hard limits of runs for which the shared memory has no room.
 MAX_STREAM_HANDLERS: Final = 1000
 
 # The indexes in the array of times.
@@ -284,7 +284,8 @@ class Vitals:
         """
         Record that the supervisor has renewed the worker's leases for `lease` seconds.
 
-        The renewal took effect at some time between `sent_at` and `committed_at`. Each use takes the more cautious one.
+        The renewal took effect between `sent_at` and `committed_at`. To be safe, a series is taken to begin at the later
+        time, and the lease to run from the earlier one.
         """
         # A series of renewals must have no gap in which another worker could have claimed the jobs. If the previous
         # renewal may have expired before this one took effect, a new series begins.

@@ -42,7 +42,8 @@ class Current:
     plan: ProcessPlan | None = None
     # In a child of the process pool: its number in that pool, from 0. A replacement gets the number of its predecessor.
     child_index = 0
-    # In a child that replaces another: the pid of that other child, if it may still be exiting.
+    # The pid of the child that this one replaces, if that may still be exiting. The Celery integration waits for its exit,
+    # because a project may choose a GPU or a port by `child_index`.
     predecessor: int | None = None
     # The errors from importing the apps' `tasks` and `schedules` modules, by module name.
     import_errors: ClassVar[dict[str, Exception]] = {}
@@ -141,8 +142,8 @@ def is_first_process() -> bool:
 
 def _take_ticket_for(stage: str) -> bool:
     """Return whether this process is the one that enters `stage`, which is entered once per `runworker`."""
-    # Unless this process has been there from `READY` to `STOPPING`, it has replaced another process or is being replaced.
-    # That other process may still be running jobs, so leave `STOPPED` to the supervisor.
+    # A process that has not entered both `READY` and `STOPPING` has replaced another process or is being replaced. The
+    # other process may still be running jobs, so leave `STOPPED` to the supervisor.
     if stage == STOPPED and not {READY, STOPPING} <= Current.entered:
         return False
     return tickets.take(Current.plan, stage)

@@ -99,7 +99,7 @@ class ProcessStatus:
         return self._common_fields()
 
     def for_supervisor(self, *, has_database: bool) -> dict[str, Any]:
-        """Return the content of a "state" report. `has_database` says whether the latest heartbeat has succeeded."""
+        """Return the content of a "state" report. Without `has_database`, `/ready` fails with "database away"."""
         return {
             **self._common_fields(),
             "done": self._completer.done,

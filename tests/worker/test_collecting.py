@@ -156,7 +156,7 @@ def test_the_reporter_wakes_once_for_many_starts_and_reports_started_jobs_until_
 
 
 @pytest.mark.parametrize(
-    ("beat", "size", "has_jobs", "pause"),
+    ("beat", "size", "has_had_work", "pause"),
     [
         (10.0, 1000, True, read_pacing.MAX_PAUSE_SECONDS),
         (10.0, 10 * read_pacing.BYTES_PER_READ, True, 0.1),
@@ -166,10 +166,10 @@ def test_the_reporter_wakes_once_for_many_starts_and_reports_started_jobs_until_
     ],
     ids=["trickle", "steady", "drain", "short heartbeat", "starting"],
 )
-def test_the_supervisor_pauses_longer_the_fewer_reports_arrive(beat, size, has_jobs, pause):
+def test_the_supervisor_pauses_longer_the_fewer_reports_arrive(beat, size, has_had_work, pause):
     pacing = ReadPacing(beat, 0.0)
-    pacing.on_read(size, 1.0, has_jobs=has_jobs)
-    pacing.on_read(0, 1.01, has_jobs=has_jobs)
+    pacing.on_read(size, 1.0, has_had_work=has_had_work)
+    pacing.on_read(0, 1.01, has_had_work=has_had_work)
     assert pacing.paused_until == pytest.approx(1.0 + pause)
 
 

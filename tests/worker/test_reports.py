@@ -36,7 +36,7 @@ def test_messages_arrive_in_order(pipe):
     for n in range(3):
         reports.send(("ended", [n]))
     assert reader.read() == [("ended", [0]), ("ended", [1]), ("ended", [2])]
-    assert not reader.ended
+    assert not reader.is_at_end
 
 
 def test_a_partial_message_does_not_block_the_reader(pipe):
@@ -56,7 +56,7 @@ def test_a_child_killed_in_the_middle_of_a_message_loses_that_message_only(pipe)
     os.write(writer.fileno(), HEADER.pack(1000) + b"half")
     writer.close()
     assert reader.read_to_the_end() == [("ended", [1])]
-    assert reader.ended
+    assert reader.is_at_end
 
 
 def test_threads_may_report_at_once_and_more_than_the_pipe_holds(pipe):

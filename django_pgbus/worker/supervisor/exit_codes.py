@@ -62,9 +62,8 @@ def exit_reason(
     """
     Weigh an exit code against what the supervisor has requested and what the process has reported.
 
-    code: the exit code, or the negative number of the signal that killed the process.
-    announced_code: the code with which the process said it would exit, if it did. It tells a planned exit from a crash.
-    timed_out: the process or the supervisor found a run that exceeded its hard timeout.
+    `code` is negative if a signal has killed the process. A process announces its code just before a planned exit, so
+    `announced_code` is None after a crash. Either the process or the supervisor may have found that a run has timed out.
     """
     # For each code that a requested stop can produce: whether there is evidence of such a stop.
     is_requested_stop = {
@@ -111,7 +110,7 @@ _KILLED_CODES: Final = {-signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT, -signa
 class StartError(NamedTuple):
     """The exception that ended a worker process, as `reporting_errors()` has reported it."""
 
-    cause: str  # the exception's class and message
+    cause: str
     database_unreachable: bool  # A later start may not meet the outage.
 
 

@@ -37,7 +37,7 @@ MAX_GIL_WAIT_SECONDS: Final = 600.0
 # A thread counts as waiting for the GIL if, between two checks, it woke up at least this often and used little CPU time
 # per wake-up.
 MIN_WAKEUPS: Final = 10
-MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001  # a thread that uses more is working, not waiting for the GIL
+MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001
 
 
 class ThreadUsage(NamedTuple):

@@ -30,9 +30,8 @@ class HeldJob(NamedTuple):
     id: int
     delivery: int  # rises with each claim of the job
     started: bool  # the run has begun, and may have ended since
-    suspect: bool  # the job was running during an earlier crash
-    # Whether the scoreboard lists the job as running. None if the scoreboard is not reliable.
-    running: bool | None = None
+    suspect: bool
+    running: bool | None = None  # from the scoreboard alone, and None if that is not reliable
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `DeliveryIdentity`
     # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
     # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark, which records in
@@ -54,7 +53,7 @@ class TimedOut(NamedTuple):
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job
 
     def is_of(self, held: HeldJob) -> bool:
-        """Return whether it was this claim of the job (`held`) that timed out, and not an earlier claim of the same job."""
+        """Return whether it was this claim of the job that timed out, and not an earlier claim of the same job."""
         return held.id == self.id and held.claimed_at == self.claimed_at
 
 
@@ -77,9 +76,9 @@ class ReportedState:
         self.stream_leases: dict[str, list[LeaseId]] = {}
 
         # Why it exits.
-        self.is_recycling = False  # the process only finishes its running jobs, and has asked to be replaced
+        self.is_recycling = False  # The supervisor then starts a replacement without waiting for the exit.
         self.announced_exit_code: int | None = None  # tells a deliberate exit from a crash
-        self.timed_out: TimedOut | None = None  # the run whose hard timeout ends the process
+        self.timed_out: TimedOut | None = None  # `hard_timeouts.py` sets this too, for a process that it kills.
         self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
         self.failure: str | None = None  # why the process cannot run jobs, such as a thread that has died
         self.suspect_ids: set[int] = set()  # the jobs that were running on an event loop when it died

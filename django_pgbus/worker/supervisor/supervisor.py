@@ -90,14 +90,14 @@ class Seat:
         self.monitors: tuple[Watchdog | Pinger | HardTimeoutMonitor, ...] = ()
 
         # The next process.
-        self.failures = 0  # in a row
+        self.failures_in_a_row = 0
         self.start_at: float | None = 0.0  # None if the seat is to stay empty, as at the end of a burst
         self.repair: Repair | None = None  # the cleanup after an earlier process, for which the next one waits
 
         # The recycled processes that have been replaced and are finishing their jobs.
         self.draining: tuple[Seat, ...] = ()  # a copy of this seat for each of them
-        self.is_replaced = False  # this is such a copy
-        self.drained_at = float("-inf")  # when the last of those processes exited
+        self.is_replaced = False  # True only in those copies, so that `/ready` does not fail because they drain.
+        self.drained_at = float("-inf")  # A burst does not end with a process that began before this time.
 
     def replace_if_recycling(self, now: float) -> None:
         """If the current process has asked to be replaced, let it drain in a copy of this seat, and plan a start."""
@@ -122,7 +122,7 @@ class Seat:
         self.draining += (old_seat,)
 
         self.forget_process()
-        self.failures = 0
+        self.failures_in_a_row = 0
         self.start_at = now  # Recycling is no failure, so the replacement starts at once.
 
     def forget_process(self) -> None:
@@ -136,7 +136,7 @@ class Seat:
         """Return when to start a new process, or None if one is running or no replacement is planned."""
         if self.supervised is not None or self.start_at is None:
             return None
-        if self.repair is None or self.repair.tried:
+        if self.repair is None or self.repair.has_first_try_ended:
             return self.start_at
         # The last process's jobs are still being requeued. Wait, so that the new process finds them in their queues, but
         # not for long, because the database connection may hang.
@@ -144,8 +144,8 @@ class Seat:
 
     def count_failure(self, *, after_healthy_process: bool = False) -> float:
         """Count a failed process, and return the seconds until the next start. They grow with each failure in a row."""
-        self.failures = 1 if after_healthy_process else self.failures + 1
-        return backoff(self.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
+        self.failures_in_a_row = 1 if after_healthy_process else self.failures_in_a_row + 1
+        return backoff(self.failures_in_a_row, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
 
 class Supervisor:
@@ -491,7 +491,7 @@ class Supervisor:
 
     def _forget_drained(self, seat: Seat, supervised: SupervisedProcess, now: float) -> None:
         seat.draining = tuple(old for old in seat.draining if old.supervised is not supervised)
-        seat.drained_at = now  # A burst does not end with a process that began before this time.
+        seat.drained_at = now
 
         # Say this is a --burst run, and the replacement has found the queues empty and exited, so no start is planned.
         # The process that drained may have left more work since, so start another one.
@@ -511,7 +511,7 @@ class Supervisor:
 
             # `ended()` counts only processes that never started. It is just as hopeless if they do start, but a thread
             # that they need fails every time.
-            if reason is ExitReason.FAILED and seat.failures >= MAX_FAILED_STARTS:
+            if reason is ExitReason.FAILED and seat.failures_in_a_row >= MAX_FAILED_STARTS:
                 self._start_failures.give_up(
                     f"Worker process {seat.name} cannot run jobs: {supervised.reported.failure}"
                 )
@@ -544,11 +544,11 @@ class Supervisor:
         # That could repeat in a tight loop, so it counts as a failure.
         is_deliberate = reason not in {ExitReason.FAILED, ExitReason.DIED}
         if is_deliberate and (was_healthy or lifetime > QUICK_EXIT_SECONDS):
-            seat.failures = 0
+            seat.failures_in_a_row = 0
             return 0.0
 
         delay = seat.count_failure(after_healthy_process=was_healthy)
-        if self.plan.process.burst and seat.failures >= MAX_BURST_FAILURES:
+        if self.plan.process.burst and seat.failures_in_a_row >= MAX_BURST_FAILURES:
             return None  # A burst must end, even if its processes keep failing.
         return delay
 

@@ -31,7 +31,7 @@ class Watchdog:
         self._lease = lease
         self._stacks_requested_at: float | None = None  # None while the heartbeats arrive in time
         self._has_forced_dump = False  # during the current silence
-        self.stalled = False  # `worker_stalled` was sent, and no heartbeat has arrived since
+        self.stalled = False  # This is set only once the wait for the stack traces is over.
 
     def check(self, now: float) -> float | None:
         """

@@ -132,7 +132,7 @@ class SupervisedProcess:
             descriptors.append(self._stacks.fileno())
 
         # Waking for each report would cost too much CPU time, so `ReadPacing` lets them accumulate after each read.
-        if now >= self.pacing.paused_until and not self.reader.ended:
+        if now >= self.pacing.paused_until and not self.reader.is_at_end:
             descriptors.append(self.reader.fileno())
         return descriptors
 
@@ -161,7 +161,7 @@ class SupervisedProcess:
                 self.heartbeat_at = self.reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
-        self.pacing.on_read(new_bytes, time.monotonic(), has_jobs=self.reported.has_had_work)
+        self.pacing.on_read(new_bytes, time.monotonic(), has_had_work=self.reported.has_had_work)
 
     def ask(self, stage: ShutdownStage) -> None:
         """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
@@ -257,7 +257,7 @@ class SupervisedProcess:
         """
         Kill the programs that the process has left behind, and wait briefly for their exit.
 
-        If the process exited cleanly (`orderly`), programs that have left its process group keep running.
+        After an orderly exit, programs that have left the process group keep running.
         """
         # The marker finds the programs that have left the group. The group's id is the pid of the worker process.
         marker = None if orderly else process_group.marker_of(self.id)
@@ -402,19 +402,19 @@ class ReadPacing:
     def __init__(self, heartbeat_interval: float, now: float) -> None:
         self._max_pause = min(MAX_PAUSE_SECONDS, heartbeat_interval * MAX_PAUSE_IN_HEARTBEATS)
         self._read_at = now
-        self.paused_until = 0.0  # until this monotonic time, reports do not wake the supervisor
+        self.paused_until = 0.0
 
-    def on_read(self, size: int, now: float, *, has_jobs: bool) -> None:
+    def on_read(self, size: int, now: float, *, has_had_work: bool) -> None:
         """
         Start a pause, during which reports do not wake the supervisor, after `size` bytes of reports were read.
 
-        The pause is minimal until the process has claimed work (`has_jobs`), so that its readiness is seen at once.
+        The pause is minimal until the process has claimed work, so that its readiness is seen at once.
         """
         if not size:
             return
 
         pause = 0.0
-        if has_jobs:
+        if has_had_work:
             seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / size  # at the rate since the last read
             pause = min(self._max_pause, seconds_to_accumulate)
 
