@@ -54,7 +54,7 @@ def on_cancel(name: str, call: CallLike) -> None:
     """
     run = current_run("on_cancel")
     delivery = run.delivery
-    delivery.has_compensations = True
+    delivery.has_compensations = True  # This makes the job's end enqueue or delete the registered jobs.
     if (outer := current_step.get()) is not None:
         with run.bookkeeping(only_outages=True):
             _register_inside(run, name, call, outer)
@@ -106,7 +106,7 @@ def withdraw_on_cancel(name: str) -> None:
         return
     if not is_in_step:
         # Beginning a step stores the errors that the code has caught, so a replay also reaches this call. The step
-        # itself is never stored.
+        # itself is never stored, so its name is freed afterwards.
         label = f"withdraw_on_cancel({step.number})"
         with _even_if_stopped(run, lambda: retrying(withdraw)):
             run.begin(label, "withdraw_on_cancel")
@@ -152,6 +152,7 @@ def _job_of(run: WorkflowRun, call: CallLike) -> NewJob:
     document = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
     default_keys.prepare(task)
     [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], document)
+    # Nobody could handle a rejection when the workflow is discarded, so a taken key or a full limit makes the job wait.
     job.constraints = job.constraints.changed(lambda rule: rule.without_rejection())
     return job
 
@@ -184,7 +185,7 @@ def _register_inside(run: WorkflowRun, name: str, call: CallLike, outer: str) ->
     run.register(name, KIND, stored=None)
     run.allow_again(name)
     _register_without_begin(run, name, call, outer)
-    wake.once_committed(lambda: run.reload(name))
+    wake.once_committed(lambda: run.reload(name))  # The run must not know of a step that is rolled back.
 
 
 def _register_without_begin(run: WorkflowRun, name: str, call: CallLike, outer: str | None = None) -> None:

@@ -40,8 +40,8 @@ class Parent(NamedTuple):
 
     child: int
     batch: int
-    id: int | None  # the parent's
-    state: str | None  # the parent's: waiting, dead, moved on or ended
+    id: int | None
+    state: str | None  # waiting, dead, moved on or ended
 
 
 def wake_key(batch: int) -> str:
@@ -124,8 +124,8 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     """
     Raise WorkflowError if a workflow or batch that waits for `run` holds a uniqueness key or ordered key of a new job.
 
-    jobs: the task and the constraints of each new job.
-    including_job: whether `run` will wait for the new jobs too.
+    `jobs` has the task path and constraints of each new job. gather() passes `including_job`, because `run` itself will
+    wait for them, so its own keys count too.
     """
     run_is_ordered = ORDERED in parse_or_empty(run.constraints).requires
     # A lock is a pair of what a job waits for ("key" for a uniqueness key, or "semaphore") and the key itself.

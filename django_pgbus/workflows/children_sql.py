@@ -47,8 +47,8 @@ _FIRST_MEMBERS = (
     "WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint ORDER BY batch_id, id LIMIT %(limit)s::int"
 )
 
-# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot. Returns
-# one row per job. `error` is the class of its last exception, and `size` the bytes of its result.
+# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot. A job that
+# no table holds is 'missing'. Results are only measured, so that the parent can refuse to read too much.
 STATES = Statement(
     sql=f"""
     WITH wanted AS (
@@ -292,8 +292,8 @@ STORED_LINKS = Statement(
     """
 )
 
-# Follows at most `limit` restarts from each job. For each `start` that has restarted, returns the `id` of the furthest job
-# reached, and the number of `restarts` that led there.
+# Follows at most `limit` restarts from each job. Returns the furthest job reached, and no row for a job that has not
+# restarted. If a row has used up the limit, its series may go on.
 FOLLOW_RESTARTS = Statement(
     sql=f"""
     WITH RECURSIVE series (start, id, restarts) AS (

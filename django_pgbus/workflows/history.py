@@ -2,8 +2,9 @@
 Keep the order in which the steps of a job began and ended, so that concurrent code takes the same path in every run.
 
 An *event* is the beginning or the end of a stored step, and its *turn* is its place in that order: a pair of a timestamp
-and a counter. The code gets a step's outcome (its value or error) only after it has repeated all earlier events, that is,
-called the steps that had begun and got the outcomes of those that had ended. A new outcome comes after all stored ones.
+and a counter, which orders the errors that share that timestamp and is otherwise 0. The code gets a step's outcome (its
+value or error) only after it has repeated all earlier events, that is, called the steps that had begun and got the outcomes
+of those that had ended. A new outcome comes after all stored ones.
 
 A stored step that the replay has not called by its turn is *late*. If nothing can call it any more, it is skipped.
 Otherwise, time cannot tell a slow step from a removed one, so each step stores a hash of the workflow's code:
@@ -100,7 +101,7 @@ def _events_of(step: Checkpoint) -> Iterator[_StoredEvent]:
     # A waiting sleep with a value is a counter of pgbus, such as that of a step's attempts. The code never calls it.
     if step.kind not in ORDERED_KINDS or (step.kind == "sleep" and step.state == WAITING and step.value):
         return
-    # A row names the run that last wrote it. A wait may have begun in an earlier one.
+    # A row names the run that last wrote it. A wait may have begun in an earlier one, so its run is unknown (0).
     began_in = step.delivery if step.kind == "step" else 0
     yield _StoredEvent((step.started_at.timestamp(), 0), is_end=False, name=step.name, delivery=began_in)
     if (turn := turn_of(step)) is not None:
@@ -113,6 +114,7 @@ class History:
 
     def __init__(self, halt: Callable[[BaseException], object], attempts: int) -> None:
         self._halt = halt
+        # Each failed attempt lengthens the wait for a late step, so a replay that is only slow gets more time.
         self._patience_seconds = patience.after(max(attempts - 1, 0), patience.SECONDS)
         self._lock = InterruptSafeLock()
         self._changed = self._lock.condition()
@@ -195,7 +197,7 @@ class History:
             while self._events:
                 event = self._events[0]
                 if not self._is_repeated(event):
-                    if event.turn >= turn or event.name == name:
+                    if event.turn >= turn or event.name == name:  # No other step's event is left before this outcome.
                         return True
                     if event.name in self._begun:  # That step is in progress, and its outcome comes first.
                         return False

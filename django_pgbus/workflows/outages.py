@@ -20,7 +20,7 @@ T = TypeVar("T")
 RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
 # If so many rounds of those tries lose the connection although the server answers, the write itself is the cause.
 MAX_SUSPECT_ROUNDS: Final = 2
-RENEWAL_SECONDS: Final = 10.0  # how long a run waits for the heartbeat after an outage
+MAX_RENEWAL_WAIT_SECONDS: Final = 10.0
 RENEWAL_POLL_SECONDS: Final = 0.05
 
 
@@ -53,6 +53,7 @@ def until_stored(write: Callable[[], T], job: Delivery, is_stopped: Callable[[],
     with timeouts.paused():
         while True:
             try:
+                # The hook makes `pgbus status` report writes that keep failing.
                 stored = with_reconnects(write, on_error=partial(shortages.note_failed_write, since=began_at))
             except Exception as error:
                 # A shortage, such as a full disk, postpones the job instead, and the step runs again.
@@ -84,6 +85,6 @@ def _is_reachable() -> bool:
 
 def _wait_for_renewal(job: Delivery, is_stopped: Callable[[], bool]) -> None:
     """Give the heartbeat time to reconnect too, because the next step would end a run whose lease is overdue."""
-    deadline = time.monotonic() + RENEWAL_SECONDS
+    deadline = time.monotonic() + MAX_RENEWAL_WAIT_SECONDS
     while aborting.may_be_lost(job) and not is_stopped() and time.monotonic() < deadline:
         time.sleep(RENEWAL_POLL_SECONDS)

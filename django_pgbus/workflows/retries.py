@@ -29,7 +29,7 @@ from django_pgbus.workflows.store import WAITING
 def await_backoff(run: WorkflowRun, name: str) -> None:
     """Suspend the run if the step has failed before and its next attempt is not due."""
     if (row := run.steps.get(_row_name(name))) is not None:
-        run.retry_rows[name] = row.name
+        run.retry_rows[name] = row.name  # The run deletes this row once the step has an outcome.
         if (remaining := row.remaining or 0.0) > 0:
             run.suspend(remaining, step=row.name)
 
@@ -47,7 +47,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
         if uncounted_retry := next(filter(None, answers), None):
             run.halt(UncountedStepRetry(error, uncounted_retry))
     if is_last or (delay := _delay(run, error, failures)) is None:
-        run.exhausted.add(name)
+        run.exhausted.add(name)  # Unless the workflow catches the error, the job becomes a dead letter without a retry.
         return
 
     run.allow_again(row_name)  # An async step can fail several times in one run.
@@ -70,7 +70,7 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
         return None
     invocation = Invocation(replace(run.delivery, attempts=failures), runnable, time.monotonic())
     # The backoff function gets the job's TaskResult, which is built from a copy of the delivery.
-    runnable.open(invocation, "")
+    runnable.open(invocation, "")  # This decodes the arguments. The copy needs no worker's name.
     subject = runnable.result_or_event_of(invocation)
     return backoff.delay(
         runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=invocation.scrub

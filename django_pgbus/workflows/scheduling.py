@@ -10,6 +10,8 @@ A *wait* is a call that cannot end yet, such as asleep(). Each call that has not
                            and in the order in which they became *ready*, so a race's loser takes no message.
     awaiting cancellation  It replays a step that an earlier run cancelled, and so waits to be cancelled again.
 
+A call that is pending or awaits its turn is blocked on a future, its *gate*, which the scheduler opens.
+
 Once only pending waits are left, the scheduler *halts* the run at all of them, which decides that the job is suspended. It
 then *unwinds* the job's code by cancelling the job's *main task*, which no `return_exceptions=True` can collect. Other tasks
 of the job keep the run busy only while its *patience* lasts (see `patience.py`). The job then runs again by itself.
@@ -102,7 +104,7 @@ class AsyncCall:
     handled_error: BaseException | None = field(default_factory=sys.exception)
     failure: Failure | None = None  # its own error, until the caller gets that
     cancelled: asyncio.CancelledError | None = None  # caught, and not yet passed on to the caller
-    gate: asyncio.Future[None] | None = None  # what the call awaits while it is pending or awaits its turn
+    gate: asyncio.Future[None] | None = None
 
     # These apply to a wait.
     awaited: AwaitedStep | None = None
@@ -120,11 +122,11 @@ class AsyncCall:
         if self.gate is not None and not self.gate.done():
             self.gate.set_result(None)
 
-    async def shielded(self, work: Awaitable[T], *, always: bool = False) -> T:
+    async def shielded(self, work: Awaitable[T], *, even_if_stopped: bool = False) -> T:
         """
-        Await `work` to its end, and only note a cancellation.
+        Await `work` to its end, and only note a cancellation in `cancelled`.
 
-        Unless `always`, give up if the worker stops the run. A cancelled job does not, as it can still store its steps.
+        By default, give up if the worker stops the run, unless the job was cancelled and so can still store its steps.
         """
         future = asyncio.ensure_future(work)
         while True:
@@ -132,7 +134,7 @@ class AsyncCall:
                 return await asyncio.shield(future)
             except asyncio.CancelledError as error:
                 self.cancelled = error
-                if future.cancelled() or (not always and self.run.is_stopped and not self.run.is_cancelled):
+                if future.cancelled() or (not even_if_stopped and self.run.is_stopped and not self.run.is_cancelled):
                     future.cancel()
                     raise
 
@@ -192,6 +194,7 @@ class Scheduler:
             raise
         finally:
             current_call.reset(token)
+            # The run keeps the error, to tell later whether an `except` block handles a stored step's outcome.
             # If this call raises nothing, sys.exception() is still the error that its caller is handling.
             run.async_errors[name] = None if sys.exception() is call.handled_error else sys.exception()
             self._active.pop(call, None)
@@ -247,7 +250,7 @@ class Scheduler:
                     raise
                 # Otherwise the run is halted. The code could collect that error, so the call waits to be unwound.
             await self._stay_pending(call)
-            run.allow_again(call.name)
+            run.allow_again(call.name)  # The next attempt begins the step again, which would count as a duplicate name.
 
     def _has_concurrent_calls(self) -> bool:
         """Return whether there is a call besides the asking one, which is active. Replayed cancellations do not count."""
@@ -331,9 +334,10 @@ class Scheduler:
 
     async def _await_turn(self, call: AsyncCall) -> None:
         history = self._run.history
-        turn = self._run.turn_of(call.name) or history.last_turn()
+        turn = self._run.turn_of(call.name) or history.last_turn()  # An outcome that is not stored comes last.
         del self._active[call]
-        # A call that is alone and next in the history needs no task to give it its turn.
+        # A call that is alone and next in the history needs no task to give it its turn. With None, is_next() skips
+        # no step that the replay has yet to call, which is left to `_give_turns()`.
         if self._active or self._turn_giver is not None or not history.is_next(call.name, turn, may_call_a_step=None):
             self._awaiting_turn.add(call)
             heapq.heappush(self._turns, (turn, next(self._arrivals), call))
@@ -399,9 +403,8 @@ class Scheduler:
         if self._active:
             return False
         tasks = self._working_tasks()
-        methods = {
-            blocked_in(task) for task in tasks
-        }  # such as "Lock.acquire", or None for a task that does other work
+        # Each is a name such as "Lock.acquire", or None for a task that does other work.
+        methods = {blocked_in(task) for task in tasks}
         lock_methods = methods - {None, "Event.wait", "Queue.get"}
         # Beside a task that waits for a lock, other work counts only for a time, since it may be an endless task.
         if lock_methods and not self._has_patience(tasks):
@@ -446,13 +449,13 @@ class Scheduler:
         try:
             await _let_tasks_react()
             while self._pending and not self._run.has_ended:
-                if not await self._may_end_a_wait() and await self._stays_idle():
+                if not await self._try_to_end_a_wait() and await self._stays_idle():
                     await self._halt_and_unwind()
                 await asyncio.sleep(POLL_SECONDS)
         finally:
             self._watcher = None
 
-    async def _may_end_a_wait(self) -> bool:
+    async def _try_to_end_a_wait(self) -> bool:
         """
         Let the pending wait that became ready first try to end, unless it is too early to choose.
 
@@ -480,7 +483,7 @@ class Scheduler:
             return True
 
         self._last_choice = _Choice(ready_at=ready_at[first], chosen_at=now)
-        first.has_rivals = False
+        first.has_rivals = False  # Its next attempt may then end the step, instead of suspending again.
         if first.may_wait:
             self._waits_in_progress.add(first)
         first.open_gate()
@@ -596,14 +599,16 @@ class Scheduler:
 
     def _halt_at_pending_waits(self) -> None:
         run = self._run
+        # A call that is pending only until the job's code is unwound has no `awaited`, and must not wake the job.
         waits = [(call.due_at - time.monotonic(), call.awaited) for call in self._pending if call.awaited]
         if self._working_tasks():  # The run's patience has ended. An extra sleep gives those tasks another run.
-            run.has_unfinished_task = True
+            run.has_unfinished_task = True  # `afinish()` then stores that sleep's row.
             delay = patience.after(run.unfinished_runs, patience.DELAYS)
             waits.append((delay, AwaitedStep(step=patience.UNFINISHED_STEP)))
         shortest_delay = min(seconds for seconds, _ in waits)
 
-        # The earliest sleep, which has no key, comes first: it must end before anything but a message can move the job.
+        # A message for any of these keys wakes the job, but the log and the statistics describe the job by `first` alone.
+        # The earliest wait without a key, such as a sleep, gets that place, because it ends even if no message comes.
         steps_by_delay = [step for _, step in sorted(waits, key=lambda wait: wait[0])]
         first, *others = sorted(steps_by_delay, key=lambda step: bool(step.key))
         awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((wait.step, wait.key) for wait in others))
@@ -624,7 +629,7 @@ class Scheduler:
                 return
         # Without a main task to cancel, or if that has caught the cancellation, raise in the waits themselves.
         for call in waits_of_main_task or self._pending:
-            if call.gate is not None and not call.gate.done():
+            if call.gate is not None and not call.gate.done():  # A call whose gate is done is already resuming.
                 call.gate.set_exception(halt)
 
     # --- the end of the run ---------------------------------------------------------------------------

@@ -28,7 +28,7 @@ PAGE = Statement(
         FROM pgbus_concurrent_waits
         WHERE job_id = %(job)s::bigint AND delivery = (SELECT delivery FROM wait)
     ), chosen AS MATERIALIZED (
-        -- `listed` marks the steps of the requested page.
+        -- A step that the job is suspended in is returned even if it lies outside the requested page.
         SELECT numbered.name, numbered.position, numbered.total,
                numbered.position BETWEEN page.start AND page.start + %(limit)s::int - 1 AS listed,
                numbered.name IN (SELECT step FROM awaited) AS awaited
@@ -55,7 +55,7 @@ PAGE = Statement(
 )
 
 # Summarizes the steps before position `first` and after `last`, in groups of up to `size` consecutive steps. No group
-# spans that gap. `longest`, `name` and `seconds` are the position, name and duration of the group's slowest step.
+# spans that gap. Each group is represented by its slowest step, and a step that still waits counts as ending at `until`.
 GROUPS = Statement(
     sql="""
     SELECT min(position) AS first, max(position) AS last, min(started_at) AS started_at, max(ended_at) AS finished_at,
@@ -161,9 +161,8 @@ AT_STAKE = Statement(
     """
 )
 
-# Counts the parked descendants of these jobs, except the jobs themselves, among `limit` jobs. PostgreSQL stops
-# the recursion at the limit, which sorting would prevent. `parked_in` is a job's queue if it is parked, and `more` says
-# whether the limit was reached.
+# Counts the other parked jobs that cancelling these jobs would cancel too, in one queue or, for NULL, in all. The count is
+# a lower bound if the walk through their gathers reaches `limit` jobs. Sorting would keep PostgreSQL from stopping there.
 PARKED_DESCENDANTS = Statement(
     sql="""
     WITH RECURSIVE family (id, parked_in) AS (

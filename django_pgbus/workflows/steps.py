@@ -76,7 +76,7 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attem
         raise WorkflowError(f"step({name!r}) got an async function. Use `await workflows.astep()` in an async task.")
     run = current_run("step")
     marker = object()
-    run.in_flight.add(marker)
+    run.in_flight.add(marker)  # If this is another thread, the end of the job waits until the step is stored.
     try:
         stored = run.begin(name, "step")
         if stored is None:
@@ -127,23 +127,26 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
                 if inspect.iscoroutine(value):
                     coroutines.append(value)
                     if (call := current_call.get()) and call.cancelled is not None:
-                        value.close()  # The caller may have stopped waiting for this thread.
+                        # If the worker has stopped the job, astep() may be past its `finally`, which then missed this.
+                        value.close()
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:
             _handle_error(run, name, error, max_attempts)
             raise
 
     async def attempt(call: AsyncCall) -> Any:
+        # A thread cannot be cancelled, so shielded() waits for it, and notes a cancellation in `call.cancelled`. It gives
+        # up only if the worker stops the job for a timeout, a lost lease or a shutdown.
         result = await call.shielded(sync_to_async(start_in_thread)())
         if isinstance(result, Checkpoint):
             return _return_or_raise(result)
-        if call.cancelled is not None:
+        if call.cancelled is not None:  # The awaitable has not been awaited, so the step can still be cancelled.
             raise call.cancelled
         try:
             with _inside_step(name):
-                value = await _await_whole(run, result)
+                value = await _await_complete_value(run, result)
             # The work is done, so its value is stored even if the worker is stopping the job.
-            stored = await call.shielded(sync_to_async(_store)(run, name, value), always=True)
+            stored = await call.shielded(sync_to_async(_store)(run, name, value), even_if_stopped=True)
         except Exception as error:
             if max_attempts is None:
                 _handle_error(run, name, error, max_attempts=None)
@@ -155,7 +158,8 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
     try:
         return await run.call(name, attempt)
     finally:
-        for coroutine in coroutines:  # A cancelled step may not have awaited its coroutine, and Python would warn.
+        # Python would warn about a coroutine that a cancelled step never awaited. Closing one twice is harmless.
+        for coroutine in coroutines:
             coroutine.close()
 
 
@@ -205,17 +209,17 @@ def _inside_step(name: str) -> Iterator[None]:
 
 def _handle_error(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
     """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
-    run.has_failed_step = True
+    run.has_failed_step = True  # This keeps the job's log, even if the job succeeds in the end.
     if isinstance(error, WorkflowError):  # A mistake in the code repeats by itself, so it need not be stored.
         return
-    if error is run.delivery.halt:
+    if error is run.delivery.halt:  # The run already ends with this error.
         return
     if _concerns_the_run(run, error):
         run.postpone(error)
         return
     if max_attempts is not None:
         with run.bookkeeping():
-            retries.retry_later(run, name, error, max_attempts)
+            retries.retry_later(run, name, error, max_attempts)  # This returns only if no attempt is to follow.
     run.before_next_step(partial(_store_failure, run, name, error))
 
 
@@ -228,14 +232,14 @@ def _concerns_the_run(run: WorkflowRun, error: Exception) -> bool:
     return isinstance(error, (*INTERRUPTS, Snooze)) or is_retried_uncounted or is_stopped
 
 
-async def _await_whole(run: WorkflowRun, result: Awaitable[T]) -> T:
-    """Await a step. Raise if the worker cancelled it and it returned anyway, because its value may be partial."""
+async def _await_complete_value(run: WorkflowRun, result: Awaitable[T]) -> T:
+    """Raise if the step has swallowed a cancellation and the run must end, because its value may be partial."""
     task: Any = asyncio.current_task()
     requests_before = task.cancelling()
     value = await result
     # asyncio sets `_must_cancel` while a request is not yet delivered. Without it, the step has seen the cancellation.
     if task.cancelling() > requests_before and not getattr(task, "_must_cancel", False):
-        run.check()
+        run.check()  # This passes after a cancellation by the job's own code, so that value is kept.
     return value
 
 
@@ -250,6 +254,7 @@ def _return_or_raise(stored: Checkpoint) -> Any:
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast an outage, or the function would run again."""
+    # If storing fails for good, the attempt counts, because the retry repeats the function's effects.
     with run.bookkeeping(may_retry_uncounted=False):
         write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
         return until_stored(write, run.delivery, lambda: run.is_stopped_for_good)
@@ -289,7 +294,8 @@ def _with_job_ids(value: Any) -> Any:
 
 
 def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:
-    if run.delivery.cancel_seen:  # The function may have stopped early, and a retry would replay its partial value.
+    # A function that was told of the job's cancellation may have stopped early. A retry would replay its partial value.
+    if run.delivery.cancel_seen:
         raise JobCancelled("The job was cancelled.")
     if run.delivery.thread == threading.get_ident() and (job_scope := scope.thread_state.scope) and job_scope.stopped:
         run.check()  # The function has caught the job's timeout, so the same applies.
@@ -349,7 +355,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
 
 def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     """Return whether a step was committed although COMMIT or an on_commit hook raised `error`."""
-    shortages.mark_bookkeeping_error(error)
+    shortages.mark_bookkeeping_error(error)  # If a temporary error ends the run, the retry need not use an attempt.
     try:
         stored = with_reconnects(partial(run.reload, name))
     except Error:
