@@ -16,15 +16,19 @@ from kombu.utils.imports import symbol_by_name
 
 logger: Final = logging.getLogger("django_pgbus")
 
-# The methods that Celery calls after `__init__`. No test notices a further one.
+# The methods that Celery calls after `__init__`, and `runworker` does not. No test notices if Celery adds one.
 LIFECYCLE: Final = ("create", "include", "start", "stop", "close", "terminate", "shutdown", "register_with_event_loop")
 _instances: Final[list[Any]] = []  # Signals hold only weak references to the receivers that a step connects.
 
 
 def is_built(step: Any) -> bool:
-    """Return whether `runworker` builds this member of `app.steps`, which is a class or its path."""
+    """
+    Return whether `runworker` builds this member of `app.steps`, which is a class or its path.
+
+    A step is left out if it, or any step that it requires, has a `LIFECYCLE` method of its own.
+    """
     try:
-        return not any(map(_overrides_lifecycle, _in_order([step])))
+        return not any(map(_overrides_lifecycle, _with_requirements([step])))
     except (ImportError, AttributeError, ValueError):  # A path leads nowhere, or the steps require each other.
         return False
 
@@ -38,17 +42,22 @@ def _overrides_lifecycle(step: Any) -> bool:
 
 
 def build(app: Any, parent: Any) -> None:
-    """Build the app's steps for the worker, then those for the consumer."""
+    """Build the app's steps for the worker, then those for the consumer. `parent` stands in for both objects."""
     for blueprint in ("worker", "consumer"):
-        for step in _in_order(sorted(filter(is_built, app.steps[blueprint]), key=str)):
+        for step in _with_requirements(sorted(filter(is_built, app.steps[blueprint]), key=str)):
             try:
                 _instances.append(step(parent))
             except Exception:
                 logger.exception("The bootstep %s could not be built. The worker starts without it.", step)
 
 
-def _in_order(steps: Iterable[Any]) -> Iterator[Any]:
-    """Yield the steps, each after those that it requires. Celery's own steps among the latter only set the order."""
+def _with_requirements(steps: Iterable[Any]) -> Iterator[Any]:
+    """
+    Yield the steps and all that they require, each after its requirements.
+
+    A requirement that is one of Celery's own steps, such as its timer, is left out, because `runworker` never builds
+    those.
+    """
     graph: dict[Any, list[Any]] = {}
     pending = [symbol_by_name(step) for step in steps]
     for step in pending:

@@ -54,6 +54,7 @@ def _storable_ids(candidates: Any) -> list[str]:
 
 
 def _ids_after(options: dict[str, Any]) -> Iterator[Any]:
+    """Yield the ids of the canvases around a task: the end of its chain, its chord's body and its group. Any may be None."""
     end_of_chain = (options.get("chain") or ())[:1]  # A chain is stored reversed.
     for signature in filter(None, [*end_of_chain, options.get("chord")]):
         yield from _final_ids(signature)
@@ -61,6 +62,7 @@ def _ids_after(options: dict[str, Any]) -> Iterator[Any]:
 
 
 def _final_ids(signature: dict[str, Any]) -> Iterator[Any]:
+    """Yield the ids that a signature ends in: those of the canvases around it, its own, and those of its last member."""
     yield from _ids_after(signature["options"])
     yield signature["options"].get("task_id")
     if signature.get("subtask_type") == "chord":

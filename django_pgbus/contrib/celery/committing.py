@@ -47,7 +47,8 @@ from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 
-# It is called after the report, whose error can change the answer.
+# Returns the outcome to commit, or None to commit only the report and its messages. The job then stays with this run, and
+# its outcome is stored later. It is a function because a report that raises turns the outcome into None.
 _OutcomeGetter = Callable[[], Success | DeadLettered | None]
 
 RETRY_SECONDS: Final = 0.5
@@ -63,20 +64,27 @@ class Commit:
 
         result_model = getattr(backend, "TaskModel", None)  # Only the backend of django-celery-results has one.
         self.results_alias: str | None = result_model and router.db_for_write(result_model)
-        # A chord reads its members' results back, and a replica cannot see those of an open transaction.
-        self._reads_own_writes = result_model is not None and router.db_for_read(result_model) == self.results_alias
-        shares_transaction = self._reads_own_writes and self.results_alias == database()
+        # A chord reads its members' results back during the report. If a router sends that read to a replica, it would
+        # miss a result that is not committed, so such a backend's report gets no transaction.
+        self._reads_results_from_primary = (
+            result_model is not None and router.db_for_read(result_model) == self.results_alias
+        )
+        shares_transaction = self._reads_results_from_primary and self.results_alias == database()
         self.is_atomic = shares_transaction or isinstance(backend, DisabledBackend)
 
         self.held: list[tuple[NewJob, str]] = []  # each with its Celery id
-        self.stores_at_once = False  # Messages are not held, but stored as they are sent.
-        self.may_have_sent = False  # An earlier run may have sent the same messages.
+        # A report sets this while its messages must not wait for the outcome. `take()` then stores each instead of
+        # holding it.
+        self.stores_at_once = False
+        self.may_have_sent = False  # If set, a message is skipped when an earlier run has already created its job.
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
-        self.stays_dead = False  # The job must not be taken back from there, because that report calls errbacks.
+        # Forbids taking the job back from the dead letters. It is set if the task has errbacks, which the report of the
+        # dead letter calls, and which cannot be undone.
+        self.stays_dead = False
         self.errbacks: Errbacks | None = None  # The caller makes the calls that a report has postponed.
 
     def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
-        """Take over the storing of a message from `sending.send()`. This is a function for `sending.intercept`."""
+        """Hold a message for the commit, or store it now. As `sending.intercept`, return True so `send()` skips it."""
         job.batch = self.delivery.batch
         task_id = str(headers["id"])
         if not self.stores_at_once:
@@ -116,6 +124,8 @@ class Commit:
         """
         Make a report, and commit its messages with `outcome`. Raise `Aborted` if the job belongs to another run.
 
+        If `outcome` is None, as for a retry, the job stays with this run, and the completer stores its outcome later.
+
         With `keep_partial_report`, a report that raises is not undone, because a hook must not undo the failure that it is
         told about. Its error is raised after the commit, and the outcome is left to the caller.
         """
@@ -137,6 +147,7 @@ class Commit:
             return None if report_errors else outcome
 
         intercept_reset_token = sending.intercept.set(self.take)
+        # The task's work is done and no caller could handle a refusal, so no message of the report is too large.
         size_reset_token = payloads.is_exempt_from_size_limit.set(lambda headers: True)
         try:
             if self.is_atomic:
@@ -179,6 +190,7 @@ class Commit:
 
         # No rollback can undo this report, so first make sure that the job is this run's.
         if self._may_have_lost_lease():
+            # The lock is released at once. Only the `Aborted` for a lost job matters here.
             self._retry_through_outages(_atomic(database())(self._lock_or_abort))
         self._retry_through_outages(report_to_backend)
 
@@ -191,7 +203,7 @@ class Commit:
 
     def _has_separate_transaction(self) -> bool:
         """Return whether django-celery-results stores the report in a transaction on another database."""
-        return self._reads_own_writes and self.results_alias != database()
+        return self._reads_results_from_primary and self.results_alias != database()
 
     def _report_postponing_errbacks(self, report: Callable[[], None]) -> None:
         """Postpone the errbacks if they would run inside a transaction, or before they have their backups."""
@@ -208,10 +220,12 @@ class Commit:
             self.errbacks.store_backups(self.delivery.queue)
 
     def _commit(self, get_outcome: _OutcomeGetter, *, first_step: Callable[[], None] = lambda: None) -> None:
+        """In one transaction, lock the job, call `first_step`, and store the held messages and the outcome, if any."""
         delivery = self.delivery
         try:
             with _atomic(database()):
-                if not self._lock_or_abort():  # An earlier try has committed.
+                if not self._lock_or_abort():
+                    # An earlier try has committed all of this, and only its reply was lost.
                     delivery.ended = True
                     return
                 transaction.on_commit(self._stop_holding, using=database())
@@ -224,14 +238,22 @@ class Commit:
                 elif outcome is not None:
                     self._store_failure(outcome)
                 else:
-                    self._lock_or_abort()  # Any statement raises if the report has aborted the transaction.
-                delivery.ended = outcome is not None  # The heartbeat must not report a lost lease.
+                    # No outcome is stored, and the job stays with this run. It is locked already, so this is only a test:
+                    # if the report has aborted the transaction, a statement raises, but COMMIT would silently roll back.
+                    self._lock_or_abort()
+                # Set this before the commit removes the job, or the heartbeat could take that for a lost lease.
+                delivery.ended = outcome is not None
         except BaseException:
             delivery.ended = False
             raise
 
     def _store_failure(self, outcome: DeadLettered) -> None:
-        """Store a dead letter, or report that a cancel request has archived the job. The completer will not see that."""
+        """
+        Store a dead letter. A job with a cancel request is archived instead.
+
+        The completer never sees this outcome, so announce such a cancellation here. An expected error is also archived,
+        but is no cancellation.
+        """
         is_discarded = end.dead_letter([outcome], time.monotonic()).get(self.delivery.id)
         if is_discarded and outcome.reason != EXPECTED:
             self.delivery.discard = True
@@ -258,11 +280,16 @@ class Commit:
         return self.delivery.may_be_taken_over(time.monotonic())
 
     def _lock_or_abort(self) -> bool:
-        """Lock the job. Return False if its outcome is stored, by an earlier try whose reply was lost."""
+        """
+        Lock the job and return True, or raise `Aborted` if this run has lost the job and cannot take it back.
+
+        Return False if the job is gone because this run's own outcome is stored, by an earlier try whose reply was lost.
+        """
         if self._lock_or_take_back():
             return True
         if end.settled_before([self.delivery]):
             return False
+        # Record the loss as the heartbeat would, so that the worker treats the run as superseded and not as failed.
         LeaseDoubt.of(self.delivery).is_gone = True
         self.delivery.superseded = True
         raise timeouts.Aborted
@@ -314,6 +341,11 @@ class Commit:
 
 
 def _is_worth_waiting_for(error: Error, began: float) -> bool:
+    """
+    Return whether an error does not count towards `MAX_TRIES`, because it passes with time.
+
+    A lost connection qualifies only if the server has sent a code for it, as it does when it shuts down.
+    """
     code = sqlstate(error)
     is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
     return is_outage or (is_busy(error) and time.monotonic() < began + MAX_BUSY_SECONDS)

@@ -172,6 +172,8 @@ def revoke(ids: list[str], *, terminate: bool) -> int:
         own_job_ids = job_ids & _calling_thread_job() if terminate else set()
         operations.cancel(job_ids - own_job_ids, force=terminate)
         operations.cancel(own_job_ids)
+        # The record keeps later jobs with these ids from starting. The sweep deletes it after `keep`, once no such job
+        # waits.
         sql.REVOKE.count(task_ids=ids, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
         return set(ids) - {job.task_id for job in jobs}
 

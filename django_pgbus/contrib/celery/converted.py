@@ -38,7 +38,8 @@ class RunnableConvertedTask(RunnableTask):
         job = invocation.delivery
         app = celery_app()
         message = payloads.decode(job.payload, app.conf.accept_content)
-        # The arguments are also decoded for masking, without a worker, and again after a rollback.
+        # `worker` is "" if the caller only wants the arguments, for example to mask them. `invocation.worker` is set if
+        # they are decoded again after a rollback. Neither call starts a run, so neither may have the effects below.
         begins_run = worker and invocation.worker is None
         invocation.args = message.args
         invocation.kwargs = message.kwargs
@@ -51,11 +52,12 @@ class RunnableConvertedTask(RunnableTask):
             sql.SET_PAYLOAD.count(id=job.id, delivery=job.delivery, payload=payload)
         if sql.IS_REVOKED.tuples(task_id=str(message.headers["id"])) == [(True,)]:
             operations.cancel([job.id])
-            job.discard = True
+            job.discard = True  # The executor then ends the job as cancelled, without calling the task.
             return
 
         ignores_result = message.headers.get("ignore_result") or app.conf.task_ignore_result
         has_canvas = any(message.embed.values())
+        # With this flag, `hooks.on_end()` enqueues the job that replays a success. A failure is always replayed.
         job.reports_success = has_canvas or not (ignores_result or isinstance(app.backend, DisabledBackend))
         self._apply_time_limits(invocation, message)
         self._apply_task_options(job, message)

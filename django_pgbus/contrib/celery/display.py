@@ -29,7 +29,7 @@ canvas_jobs = canvases.jobs_of
 
 def describe(payload: str) -> External | None:
     """Return a job's Celery id. Celery's reprs replace arguments that are opaque, or that the sender has hidden."""
-    if ',"celery":{"' not in payload:
+    if ',"celery":{"' not in payload:  # This spares the jobs of other kinds the parsing.
         return None
     try:
         envelope = payloads.envelope(payload)
@@ -53,6 +53,7 @@ def find_jobs(id: str, limit: int) -> list[int]:
 
 def result_of(job: Any) -> Result | None:
     """Return a finished Celery job's result from the backend, or None if the job has its own."""
+    # A Celery job stores one of these two placeholders. A converted task's job stores its real result.
     if job.result not in {"null", sql.REPLACED} or (external := describe(job.payload)) is None:
         return None
     # The value may contain the other job's secrets, which this job cannot mask.

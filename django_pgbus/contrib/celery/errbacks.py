@@ -97,6 +97,7 @@ def _make_postponable(task: Any) -> None:
         # Test: test_finishing.py::test_an_errback_runs_once_and_outside_the_transaction
         if errbacks is None or called_task.name not in errbacks.names or not called_task.request.called_directly:
             return function(*args, **kwargs)
+        # The backend ignores what an errback returns, so None can stand in for it.
         return errbacks.calls.append(partial(called_task, *args, **kwargs))
 
     wrap_function(task, around)

@@ -64,8 +64,8 @@ HARMLESS_SETTINGS: Final = frozenset(
 REDIS_ORDER_OPTIONS: Final = frozenset({"priority_steps", "queue_order_strategy"})
 PREFIX_OPTIONS: Final = frozenset({"global_keyprefix", "queue_name_prefix"})
 UNSENT_SIGNALS: Final = r"heartbeat_sent|beat_embedded_init|eventlet_.*"
-# These look for their library only when they are built, and connect later. Building another might connect or write.
-BUILT_BACKENDS: Final = frozenset({"celery.backends.redis", "celery.backends.cache"})
+# The modules of the result backends that notice a missing library only in their constructor, and do not connect there.
+BACKENDS_SAFE_TO_BUILD: Final = frozenset({"celery.backends.redis", "celery.backends.cache"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,11 +90,13 @@ class Finding:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Project:
-    """What is known about a project. Most commands load no tasks, and only `celery-check` reads the source."""
+    """What is known about a project. Only some commands fill `tasks`, and only `celery-check` fills `sources`."""
 
     app: Any
     tasks: Mapping[str, Any] = field(default_factory=dict)
-    has_all_tasks: bool = False  # Every task module has been imported.
+    has_all_tasks: bool = (
+        False  # False after a failed import, when a name that `tasks` lacks may still be the project's.
+    )
     sources: Sources = field(default_factory=Sources)
 
     @property
@@ -189,9 +191,12 @@ def _result_backend(project: Project) -> Iterator[Finding]:
 
 
 def _backend_error(app: Any, backend_setting: Any) -> str | None:
+    """Return the error that loading the result backend raises, or None if it loads."""
     try:
         backend, url = backends.by_url(backend_setting, app.loader)
-        if backend.__module__ in BUILT_BACKENDS:
+        # Importing the class does not reveal that the client library of Redis or memcached is missing, but building it
+        # does. Any other backend is only imported, because its constructor might connect or write.
+        if backend.__module__ in BACKENDS_SAFE_TO_BUILD:
             backend(app=app, url=url)
     except Exception as error:  # Each backend has its own errors.
         # The error may quote a URL, so mask its user and password.
@@ -204,8 +209,11 @@ def _routers(project: Project) -> Iterator[Finding]:
     hints = {}
     if apps.is_installed("django_pgbus.contrib.celery"):
         hints["model"] = apps.get_model("pgbus_celery", "CeleryId")
-    elif hasattr(settings, "SHARED_APPS"):  # The router of django-tenants raises for an app that is not installed.
+    elif hasattr(settings, "SHARED_APPS"):
+        # The project uses django-tenants, whose router raises when it is asked about an app that is not installed.
         return
+    # django-tenants runs the checks again in each tenant's schema. The routers rightly refuse the table there, because it
+    # belongs in the public schema only.
     if not in_tenant_schema(connections[alias]) and not router.allow_migrate(
         alias, "pgbus_celery", model_name="celeryid", **hints
     ):
@@ -217,6 +225,9 @@ def _routers(project: Project) -> Iterator[Finding]:
 
 
 def _other_apps(project: Project) -> Iterator[Finding]:
+    """Report the other apps that stay on another broker, and their tasks that the workers' app would not know."""
+    # `tasks` is empty only in a command that has not loaded the tasks, because a loaded app has Celery's built-in ones.
+    # Such a command has not imported the modules that may hold other apps either, so it looks for none.
     app_paths = loaded_apps() if project.tasks else {}
     creations = project.sources.creations
     paths_that_copy_setting = {
@@ -225,6 +236,7 @@ def _other_apps(project: Project) -> Iterator[Finding]:
     on_other_brokers = []
     missing_tasks = set()
     for app, path in app_paths.items():
+        # An eager app runs its tasks in the caller, so its broker does not matter.
         if app is project.app or app.conf.task_always_eager:
             continue
         will_switch_too = not project.has_switched and (path in paths_that_copy_setting or follows_setting(app))
@@ -264,12 +276,14 @@ def _settings(project: Project) -> Iterator[Finding]:
     }
     pool = planning.KINDS.get(planning.pool_name(conf))  # None for a pool of the project's own
     honoured_names = {"worker_pool"} if pool else set()
+    # These settings configure the pool's children, so only a pool of threads ignores them.
     if pool != THREAD:
         honoured_names.update(planning.POOL_SETTINGS)
     for name in sorted((set_names | set(DEFAULTS)) - honoured_names):
         hint = next((hint for pattern, hint in SETTINGS.items() if re.fullmatch(pattern, name)), None)
         if hint == SETTINGS[OTHER_SETTINGS] and name not in DEFAULTS:
             continue  # Celery does not know it either, so it is the project's own.
+        # No hint means that the setting is honoured or unneeded. A setting that has its default is no difference either.
         if hint and conf.get(name) not in (None, DEFAULTS.get(name)):
             yield Finding(
                 id="pgbus.W022",
@@ -314,6 +328,7 @@ def _transport_options(project: Project) -> Iterator[Finding]:
             blocks=False,
             is_check=False,
         )
+    # `sep` only accompanies `priority_steps`, as part of the names of Redis's lists.
     if other_options := sorted(options.keys() - PREFIX_OPTIONS - REDIS_ORDER_OPTIONS - {"visibility_timeout", "sep"}):
         yield Finding(
             id="pgbus.I022",
@@ -354,6 +369,7 @@ def _priorities(project: Project) -> Iterator[Finding]:
         is_redis = not (app.conf.task_queue_max_priority or arguments & {"x-max-priority", "x-queue-type"})
     else:
         is_redis = transport_of(app) in {"redis", "rediss", "redis+socket", "sentinel"}
+    # With one of these options, the transport keeps the order of Redis, so nothing changes.
     if not is_redis or REDIS_ORDER_OPTIONS & (app.conf.broker_transport_options or {}).keys():
         return
     uses = [
@@ -422,6 +438,7 @@ def _queues(project: Project) -> Iterator[Finding]:
     for name, queue in sorted(app.amqp.queues.items()):
         if isinstance(queue, Broadcast) or (queue.exchange and queue.exchange.type == "headers"):
             unusable_queues.append(queue.alias or name)
+        # These two lose nothing, because every pgbus queue has priorities and is durable.
         for argument in sorted({*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}):
             queues_by_argument[argument].append(name)
     if unusable_queues:
@@ -474,6 +491,7 @@ def _foreign_tasks(project: Project) -> Iterator[Finding]:
     for task, destination in (*project.sources.sent_names, *beat_sends):
         if task not in project.tasks and not _is_converted(task):
             foreign_queues.add(_name_of(destination))
+    # The empty name stands for a route or a send that names no queue.
     if queues := sorted(foreign_queues - own_queues - {""}):
         yield Finding(
             id="pgbus.W031",
@@ -496,7 +514,7 @@ def _name_of(queue: Any) -> str:
 
 
 def _is_converted(name: Any) -> bool:
-    """Return whether a name is the path of something that is imported, such as a task that now has `@task`."""
+    """Return whether a name is the path of something imported. If it has moved to `@task`, our workers still run it."""
     module, _, attribute = str(name).rpartition(".")
     return hasattr(sys.modules.get(module), attribute)
 
@@ -571,6 +589,8 @@ def _serializers(project: Project) -> Iterator[Finding]:
 
 
 def _extensions(project: Project) -> Iterator[Finding]:
+    # A command that has not loaded the tasks skips the bootsteps. `is_built()` would import those that are given as
+    # paths.
     steps = [step for steps in project.app.steps.values() for step in steps] if project.tasks else []
     extensions = {f"The bootstep {getattr(step, 'name', step)}" for step in steps if not bootsteps.is_built(step)}
     # A signal's `receivers` are pairs of a key and a function, or a weak reference to it.
@@ -622,9 +642,9 @@ def _settings_module(project: Project) -> Iterator[Finding]:
     for choice in choices:
         # `celery -A proj` imports `proj`, and then `proj.celery`.
         is_of_app = choice.module in creating_modules or f"{app_path}.celery.".startswith(f"{choice.module}.")
-        # Whether `celery worker` gets other settings than this command has.
-        differs = choice.settings != current and not (is_overridden and choice.is_default)
-        if is_of_app and (choice.settings not in manage_py_settings or (differs and not choice.is_default)):
+        # A `setdefault()` gives way to the environment, so `celery worker` then gets the same settings as this command.
+        celery_differs = choice.settings != current and not (is_overridden and choice.is_default)
+        if is_of_app and (choice.settings not in manage_py_settings or (celery_differs and not choice.is_default)):
             yield Finding(
                 id="pgbus.W035",
                 message=f"The module of the Celery app chooses the settings {choice.settings}, but `runworker` uses those "
@@ -632,7 +652,7 @@ def _settings_module(project: Project) -> Iterator[Finding]:
                 hint=f"Pass --settings={choice.settings} to `runworker` and to this check, unless the environment of your "
                 "workers sets DJANGO_SETTINGS_MODULE.",
                 names=[choice.place],
-                blocks=differs,
+                blocks=celery_differs,
                 is_check=False,
             )
 

@@ -209,6 +209,7 @@ def find_task(name: str) -> CeleryTask | None:
     return CeleryTask(
         celery_name=name,
         func=task.run,
+        # Celery routes each message on its own, so these four are placeholders that `PgbusTask` requires.
         priority=0,
         queue_name="celery",
         backend=DEFAULT_TASK_BACKEND_ALIAS,

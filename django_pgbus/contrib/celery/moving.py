@@ -201,7 +201,11 @@ class Migration:
             message.ack()
 
     def _move(self, queue: str, read: Callable[[], Any]) -> bool:
-        """Publish a message to its queue, and return False if it must stay on the source."""
+        """
+        Publish a message to its queue, and return False if it must stay on the source.
+
+        `read` builds the message. It is called here so that a malformed message is refused like any other.
+        """
         name = "a message"
         try:
             message = read()

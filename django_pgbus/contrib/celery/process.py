@@ -80,6 +80,7 @@ def on_stage(stage: str, name: str) -> None:
     elif stage == "child_started":
         _start_child()
     elif stage == "child_stopped" or (stage == "stopped" and pool() == THREAD):
+        # With threads, the worker process has run the tasks itself, so it sends the signal of a child that exits.
         signals.worker_process_shutdown.send(worker.hostname, pid=os.getpid(), exitcode=0)
     elif stage == stages.READY:
         signals.worker_ready.send(worker)
@@ -173,7 +174,9 @@ def sleep_in_slices(sleep: Callable[..., Any]) -> Callable[..., Any]:
     """Return a `sleep()` that a time limit can interrupt inside a Celery task."""
 
     def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if args and sending.intercept.get() is not None:  # The run of a Celery task sets it.
+        # A time limit raises its exception in a thread only between two calls, not during one. `intercept` is set while a
+        # Celery task runs, so other jobs sleep as usual.
+        if args and sending.intercept.get() is not None:
             seconds, *rest = args
             until = time.monotonic() + seconds
             while seconds > SLEEP_SLICE_SECONDS:

@@ -120,7 +120,7 @@ class DelayRouter:
         """Return the exchange and the routing key that take a message to this queue and no other."""
         eta = payloads.time_in(headers, "eta") if self.is_needed else None
         if eta is None or (seconds := int((eta - datetime.now(UTC)).total_seconds())) < 1:
-            return "", queue
+            return "", queue  # AMQP's nameless exchange delivers to the queue that the routing key names.
         from kombu.transport import native_delayed_delivery as delays
 
         key = delays.calculate_routing_key(min(seconds, 2**LEVELS - 1), _dedicated_key(queue))

@@ -73,7 +73,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return super().basic_get(queue, *args, **kwargs)
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:  # noqa: FBT001, FBT002
-        """Let the deletion of the job commit."""
+        """Let the deletion of the job commit. The tag of a job starts with "job:", and any other is a reply's."""
         if delivery_tag == self._open_tag:
             self._is_consumed = True
         elif delivery_tag.startswith("job:"):

@@ -72,7 +72,7 @@ class Source(NamedTuple):
 
     app: Any
     backend: Any = None  # only if it is not the app's, of which each thread has its own
-    eager: tuple[Any, ...] = ()
+    eager: tuple[Any, ...] = ()  # The results of tasks that ran in the caller. If there are any, no backend is asked.
 
     def read(self, ids: Collection[str]) -> dict[str, Reading]:
         """Return a reading for each id that has a job or a stored state."""
@@ -88,7 +88,7 @@ class Source(NamedTuple):
         """Return a reading for each of these unknown ids that may still be sent."""
         awaited_ids = set(ids)
         if get_settings().CELERY_APP and self.app == configured_app():  # Another app may have another broker.
-            known_ids = _awaited_ids(time.monotonic() // SEARCH_SECONDS)
+            known_ids = _ids_found_in_period(time.monotonic() // SEARCH_SECONDS)
             if new_ids := sorted(awaited_ids - known_ids):
                 rows = sql.AWAITED_IDS.rows(task_ids=new_ids, limit=SEARCHED_JOBS, bytes=SEARCHED_BYTES)
                 known_ids.update([row.task_id for row in rows])
@@ -176,8 +176,8 @@ def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=1)
-def _awaited_ids(period: float) -> set[str]:
-    """Return the ids that a search has found in this period. The caller adds to the set."""
+def _ids_found_in_period(period: float) -> set[str]:
+    """Return the set in which the caller remembers its matches. A new `period` evicts it, so they are searched again."""
     return set()
 
 
@@ -265,6 +265,7 @@ def _log_undecodable(id: str, error: str) -> None:
 
 
 def _without_backend(job: Any) -> Reading:
+    """Return the reading of an id during a short outage of the backend. An id without a job is taken to be waiting."""
     if job is None:
         status = "READY"
     elif job.status in {"READY", "FAILED"}:

@@ -64,6 +64,7 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
         raise InvalidSchedule(f"This process has no beat_schedule entry {definition.name!r}. Check CELERY_BEAT.")
     app = entry.app
     results = []
+    # Beat drops a crontab's slot that is later than this deadline, so do the same.
     deadline = app.conf.beat_cron_starting_deadline if definition.timing.cron and definition.missed != "skip" else None
     if deadline is not None and (store.database_now() - slot).total_seconds() > deadline:
         return None
@@ -124,6 +125,7 @@ def check_beat() -> Iterator[CheckMessage]:
         if name == "beat_schedule" and not is_worker():  # E020 reports that the app cannot be loaded.
             continue
         yield Error(f"Workers cannot fire the beat entry {name!r}: {reason}", hint=hint, id="pgbus.E040")
+    # "beat_schedule" is the name under which `declare()` reports an app that cannot be loaded. Assume the default then.
     scheduler = "celery.beat" if "beat_schedule" in problems else str(celery_app().conf.beat_scheduler)
     if "celery.beat" not in scheduler:
         yield Error(

@@ -91,7 +91,8 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
     if native and native.sensitive:
         headers.update(payloads.HIDDEN_REPRS)
     if expires:
-        # A job expires `expires` seconds after its `due_at`. With the deadline as `due_at`, a retry keeps it.
+        # A job expires `expires` seconds after its `due_at`. So the deadline becomes `due_at`, with the shortest
+        # possible `expires`. Unlike a duration, that stays the same for a retry.
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
     elif native and rules.has_constraints(native):
         # Store the task's own `expires`. A later enqueue must be able to tell that the holder of its key has expired.
@@ -109,6 +110,7 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
+        # The Celery app lacks a converted task, so its rules were left for the worker to bind. Bind them here instead.
         if native and rules.has_constraints(native) and UNBOUND_RULES in job.constraints.requires:
             connecting.call(default_keys.prepare, native)  # The lookup may run SQL, and this may be an event loop.
             job.constraints = _native_constraints(native, job, headers)
@@ -129,6 +131,7 @@ def _check_headers(headers: dict[str, Any]) -> None:
 
 
 def _with_canvas_ids(message: dict[str, Any]) -> dict[str, Any]:
+    """Add the ids of the canvas, which `_inspect_body()` has noted, to a message whose body will be opaque."""
     if note := _canvas_note.get(None):
         task_id, canvas_ids = note
         if task_id == message["headers"]["id"]:  # Otherwise the note is left from an earlier message.
@@ -172,6 +175,7 @@ def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     # A batch may not be committed yet, so its members stay in the transaction.
     at_once = sender.sends_at_once(job.task) and job.batch is None and create.open_batch.get() is None
     in_transaction = connecting.in_transaction()
+    # It stays None if the job is kept for later, or if a try whose reply was lost has stored it. Neither is a refusal.
     outcome = None
     if data_migrations.is_running and connecting.call(data_migrations.hold, job, task_id):
         at_once = False  # The job tables do not exist yet, so the migration's transaction has kept the job for later.
@@ -184,7 +188,7 @@ def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:
         connecting.call(_refuse, job, task_id, outcome, sender.app.backend, outside_transaction=at_once)
     elif in_transaction and not at_once:
-        waiting.remember(task_id, job.task)
+        waiting.remember(task_id, job.task)  # Until the commit, `get()` on its result raises instead of hanging.
 
 
 def _refuse(job: NewJob, task_id: str, outcome: Any, backend: Any) -> None:

@@ -65,7 +65,8 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
     Store a job in a transaction of its own. Return None if it turns out that a try whose reply was lost has stored it.
 
     A lost connection is replaced at once, because an idle one may have been closed long ago. `pauses` has the seconds to
-    wait before each further try.
+    wait before each further try. `leaves_transaction` says that the caller has an open transaction, which the job must not
+    join, so a spare connection is used.
     """
     mark = timedelta(microseconds=1 + secrets.randbelow(999_999))
     began = time.monotonic()
@@ -99,4 +100,5 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
 
 
 def _row_lifetime() -> timedelta:
+    """Return the time until the sweep first checks a new row. It normally finds the job gone from the archive by then."""
     return timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
