@@ -1,7 +1,8 @@
 """
 Finish the batches that a crash left open, and delete old batches. Each call handles a limited number.
 
-A `Walk` remembers the id at which a sweep stopped, and lets it rest while the named tables do not change.
+A `Walk` remembers the id at which a sweep stopped, and lets it rest while the named tables do not change. It starts at 0,
+which is below every id.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.queues.walking import JOB_TABLES, Walk
 
 MAX_ROWS: Final = 1000
-IDS_PER_PAGE: Final = 500  # batches per statement
+IDS_PER_PAGE: Final = 500
 MAX_PAGES: Final = 10  # per sweep
 
 

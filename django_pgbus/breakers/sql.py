@@ -12,14 +12,15 @@ for `at_most` seconds, which is also the longest wait between two probes.
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
 
-# The rate key that the probe waits for, or NULL. Other jobs of that rate key must not take its turn, because an older one
-# would take its token. They may once a token has gone unused for some time, as when no worker serves the probe's queue.
+# The key of the rate limit for whose token the probe is parked, or NULL. No other job of that rate limit may become a probe,
+# because an older job would take the token. The value is also NULL once a token has gone unused for 15 seconds, as when no
+# worker serves the probe's queue.
 _PACED_BY = f"""(
     SELECT probe.key FROM pgbus_blocked_executions AS probe
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
       AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
 )"""
-# If only workers of 0.3.0 have counted failures, the current wait is the best known bound.
+# Workers of 0.3.0 leave `at_most` NULL. The current wait is then the best known bound.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
 # The seconds for which the probe keeps its turn, provided that it still has its lease or waits for a rate limit. The value
@@ -66,6 +67,7 @@ LOCK_OR_CREATE = Statement(
     locks=("breakers",),
 )
 
+# The parameters are the fields of `state.State`. Only a failure knows the task's `at_most`, and passes it as `declared`.
 SAVE = Statement(
     sql="""
     UPDATE pgbus_breakers
@@ -162,6 +164,7 @@ FORGIVE = Statement(
     locks=("delayed", "blocked_executions"),
 )
 
+# `key` is a rate limit's key here. The caller queues those of its waiting jobs that belong to an open breaker.
 LOCK_PACED = Statement(
     sql="""
     SELECT blocked.id, blocked.constraints::text AS constraints

@@ -49,7 +49,8 @@ class CodeVersion:
         digest = hashlib.sha256(repr([astuple(definition) for definition in self.definitions]).encode())
         self.fingerprint = digest.hexdigest()[:32]
         self._lease = timedelta(seconds=lease_seconds)
-        # Whether the last sync() kept a newer definition only because PostgreSQL has just started.
+        # Whether the last sync() kept a newer definition only because PostgreSQL has just started. A worker with `--burst`
+        # then syncs again instead of exiting.
         self.awaits_roll_back = False
 
     def sync(self, *, may_roll_back: bool = True, lock_timeout: str | None = LOCK_TIMEOUT) -> bool:
@@ -121,7 +122,7 @@ class CodeVersion:
             return
         versions = sql.VERSIONS.rows(version=self.fingerprint, fingerprints=row.declared_by or [], lease=self._lease)
         newer_versions = [version for version in versions if version.is_newer]
-        if row.definition == definition:
+        if row.definition == definition:  # Workers of all these versions may fire the row.
             declared_by = sorted({self.fingerprint, *(version.fingerprint for version in versions)})
         elif any(version.is_alive or not may_roll_back for version in newer_versions):
             # The newer definition stays. A version that nobody renews counts as alive only just after PostgreSQL's start.

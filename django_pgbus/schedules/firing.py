@@ -75,9 +75,11 @@ class _Due:
 
     stored: StoredSchedule
     slots: DueSlots
-    history: History  # including `slots`
+    history: History  # It already counts `slots` as fired, and is stored only if the schedule advances.
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    outcomes: list[ResultOrError | None] = field(default_factory=list)  # one for each slot in `to_enqueue`
+    outcomes: list[ResultOrError | None] = field(
+        default_factory=list
+    )  # `_enqueue()` sets one for each of `to_enqueue`.
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
@@ -110,7 +112,7 @@ class Firer:
 
     def fire(self, now: datetime | None = None) -> Fired:
         """
-        Enqueue the jobs of one batch of due schedules. `now` replaces the database's clock, for tests.
+        Enqueue the jobs of one batch of due schedules. `now` replaces the database's clock, for tests and `--burst`.
 
         Locks: schedules (skipping), then those of an enqueue, for which it waits only briefly.
         """
@@ -127,6 +129,7 @@ class Firer:
                 set_lock_timeout(BATCH_LOCK_TIMEOUT)
             batch = _Batch(from_microseconds(rows[0].now), may_set_lock_timeout=not is_nested)
             batch.fire([store.read_row(row) for row in rows])
+            # Signal receivers may have added on_commit hooks. One that fails must not skip those of other schedules.
             isolate_commit_hooks(connection, _report_hook_failure)
         self._excluded_until |= dict.fromkeys(batch.unknown_tasks, time.monotonic() + EXCLUDE_TASK_SECONDS)
         batch.send_signals()
@@ -161,7 +164,7 @@ class _Batch:
             signal.send_robust(sender=None, **arguments)
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
-        unfinished_job_ids = jobs.unfinished_jobs(schedules)
+        unfinished_job_ids = jobs.refresh_tracking(schedules)
         groups: dict[Target, list[_Due]] = defaultdict(list)
         job_count = 0
         deadline = time.monotonic() + MAX_PLANNING_SECONDS
@@ -258,6 +261,7 @@ class _Batch:
 
     def _record_skips(self, due: _Due) -> str | None:
         """Queue a signal for each new skip. Return the new value of the `skips` column, or None if it stays."""
+        # Merge the new skips among themselves first, so that consecutive slots with one reason send one signal.
         newest_first = merge_skips([], _skips_of(due))
         if not newest_first:
             return None
@@ -273,6 +277,7 @@ class _Batch:
         retry_at: datetime | None,
         scrub: Scrub | None = None,
     ) -> None:
+        """Store the error in the rows. With `retry_at=None`, the schedules stay due, so another worker can fire them."""
         failure = describe(error, __name__, scrub=scrub)
         ids = [stored.id for stored in schedules]
         self.fired.schedules += sql.POSTPONE.count(ids=ids, error=failure.traceback, retry_at=retry_at)
@@ -309,6 +314,7 @@ def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
         return DueSlots(to_enqueue=(), missed=missed_before_period, next_slot=next_slot)
     slots = due_slots(timing, first_slot, now, definition.missed, definition.max_missed)
     next_slot = stored.history.first_unfired(timing, slots.next_slot)
+    # Only one range of missed slots can be recorded, and the later one wins.
     return replace(slots, missed=slots.missed or missed_before_period, next_slot=next_slot)
 
 

@@ -40,7 +40,7 @@ def current_slot() -> datetime | None:
     return None if job is None else slot_in(job.payload)
 
 
-def backend_of(task: AnyTask) -> PgbusBackend:
+def checked_backend(task: AnyTask) -> PgbusBackend:
     """Return the task's backend. Raises InvalidSchedule if it could not enqueue in the schedule's transaction."""
     backend = task.get_backend()
     if not isinstance(backend, PgbusBackend):
@@ -64,14 +64,14 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
         return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
     calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
     times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]
-    return [*backend_of(task).enqueue_payloads(task, calls, times)]
+    return [*checked_backend(task).enqueue_payloads(task, calls, times)]
 
 
-def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
+def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     """
-    Return {schedule id: job id} for the schedules with overlap="skip" that have an unfinished job.
+    For schedules with overlap="skip", add the rows of jobs that have none, and delete those of jobs that have ended.
 
-    This also starts to track their jobs that have no row, and deletes the rows of ended ones. Locks: schedule_jobs.
+    Return {schedule id: job id} for the schedules that have an unfinished job. Locks: schedule_jobs.
     """
     ids = [schedule.id for schedule in schedules if schedule.definition.overlap == "skip" and schedule.last_job_id]
     if not ids:
@@ -81,7 +81,7 @@ def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
 
 
 def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
-    """Record the id of each new job for its schedule. Call `unfinished_jobs()` first, to keep track of earlier jobs."""
+    """Record the id of each new job for its schedule. Call `refresh_tracking()` first, to keep track of earlier jobs."""
     if id_pairs := [(stored.id, job_id) for stored, job_id in jobs if stored.definition.overlap == "skip"]:
         schedule_ids, job_ids = zip(*id_pairs, strict=True)
         sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

@@ -46,9 +46,9 @@ class Scheduler(ConnectedLoop):
         self._firer = Firer(self._version.fingerprint)
 
         # Other threads write these to signal the loop.
-        self._table_has_rows: bool | None = None  # whether any schedule exists; None until the first heartbeat
-        self._notified = False  # whether a notification of a schedule change has arrived since the last heartbeat
-        self._finished = False  # set by `drain()`, and by the loop at the end of a burst
+        self._table_has_rows: bool | None = None  # None until the first heartbeat
+        self._notified_since_heartbeat = False
+        self._finished = False
 
         # Monotonic times, which only the loop's thread writes.
         self._next_sync = 0.0
@@ -57,16 +57,18 @@ class Scheduler(ConnectedLoop):
         self._may_roll_back_at = 0.0
 
         self._has_connected = False
-        self._last_now: datetime | None = None  # the database's time at the previous step
+        self._previous_database_time: datetime | None = None
         self._burst_began: datetime | None = None  # the database's time at the first step of `--burst`
-        self.burst_done_at: float | None = None  # monotonic time at which `--burst` finished enqueuing scheduled jobs
+        self.burst_done_at: float | None = (
+            None  # Monotonic. With `--burst`, the worker does not exit before this is set.
+        )
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
         """The heartbeat thread reports this after each heartbeat, so that an idle scheduler needs no connection."""
         # A notification overrides `has_rows=False`: the heartbeat may have read the table just before the first schedule
         # was committed.
-        if self._notified:
-            self._notified = False
+        if self._notified_since_heartbeat:
+            self._notified_since_heartbeat = False
             has_rows = True
         if has_rows != self._table_has_rows:
             self._table_has_rows = has_rows
@@ -74,7 +76,7 @@ class Scheduler(ConnectedLoop):
 
     def schedules_changed(self) -> None:
         """Wake the loop to look up the next run time again, because a schedule was created or changed."""
-        self._notified = True
+        self._notified_since_heartbeat = True
         self._table_has_rows = True
         self.wake()
 
@@ -110,8 +112,8 @@ class Scheduler(ConnectedLoop):
         """Enqueue the jobs of one batch of due schedules, if any. Return the seconds until the next step."""
         self._sync_if_due()
         now, due_at = self._firer.next_due()
-        stepped_back = self._last_now is not None and now < self._last_now
-        self._last_now = now
+        stepped_back = self._previous_database_time is not None and now < self._previous_database_time
+        self._previous_database_time = now
         if stepped_back or time.monotonic() >= self._next_clock_check:
             self._check_clock(stepped_back=stepped_back)
             now, due_at = self._firer.next_due()
@@ -131,8 +133,8 @@ class Scheduler(ConnectedLoop):
 
     def _sync_if_due(self) -> None:
         if (now := time.monotonic()) >= self._next_sync:
-            is_complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)  # False if a row was locked.
-            self._next_sync = time.monotonic() + (self._plan.beat if is_complete else SYNC_RETRY_SECONDS)
+            no_row_was_locked = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
+            self._next_sync = time.monotonic() + (self._plan.beat if no_row_was_locked else SYNC_RETRY_SECONDS)
 
     def _check_clock(self, *, stepped_back: bool) -> None:
         self._next_clock_check = time.monotonic() + CLOCK_CHECK_SECONDS

@@ -102,6 +102,7 @@ def schedule(
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
     if stored is None or stored.definition != definition or stored.declared_by is not None:
         with transaction.atomic(using=database()), bounded():
+            # `declared_by=None` marks a schedule as created at run time, so that every worker fires it.
             if (stored := store.lock_or_insert(definition, declared_by=None)) is None:
                 created = True
                 if tenant := current_tenant():
@@ -175,7 +176,8 @@ def run_schedule(name: str) -> AnyTaskResult:
     with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         now = store.database_now()
-        jobs.unfinished_jobs([stored])  # This tracks the current last job for overlap="skip", before it is replaced.
+        # The new job replaces `last_job_id`, which may be the only trace of a job that overlap="skip" must still wait for.
+        jobs.refresh_tracking([stored])
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
@@ -231,7 +233,11 @@ def _lock_existing(name: str) -> StoredSchedule:
 
 
 def _refuse_if_of_other_tenant(stored: StoredSchedule) -> None:
-    """All tenants share one set of names. Those have no tenant's prefix, because their jobs run in the public schema."""
+    """
+    Keep two tenants that choose the same name from changing each other's schedule. Code without a tenant may change any.
+
+    Unlike a key, a schedule's name gets no tenant's prefix, because the jobs of schedules run in the public schema.
+    """
     if stored.tenant and current_tenant() not in {None, stored.tenant}:
         raise InvalidSchedule(
             f"The schedule {stored.name!r} belongs to another tenant. Put connection.schema_name in the name.",

@@ -45,7 +45,7 @@ NEXT_DUE = Statement(
     """
 )
 
-# Lock a batch of due schedules. `now` overrides the database's clock, and is NULL except in test helpers.
+# Lock a batch of due schedules. `now` overrides the database's clock, in test helpers and for `--burst`.
 LOCK_DUE = Statement(
     sql=f"""
     SELECT {_ROW},

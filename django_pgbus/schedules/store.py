@@ -144,6 +144,7 @@ def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
     """
     if not rows:
         return True
+    # A new definition replaces `declared_by`, so the statement detects a changed row by comparing that column.
     compared_versions = [json.dumps(row.declared_by) for row in rows]
     updated_count = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=compared_versions)
     if updated_count:

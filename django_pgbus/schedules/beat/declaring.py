@@ -24,6 +24,7 @@ def declare(entry: Any, timezone: Any, deadline: float | None, backend: str) -> 
     if not isinstance(entry.task, str) or not entry.task or entry.schedule is None:
         raise UntranslatableError("Expected a task name and a schedule. Correct the entry.")
     timing = timing_of(entry.schedule, timezone, in_code=True)
+    # "skip" allows a delay of ON_TIME. No policy matches a longer deadline, so the latest slot then runs however late it is.
     skips_late_slots = timing.cron and deadline is not None and deadline <= ON_TIME.total_seconds()
     definition = Definition(
         name=check_name(schedule_name(entry.name)),

@@ -48,8 +48,8 @@ class BeatEntry:
     problem: str = ""
     args: Any = field(default=(), repr=False)
     kwargs: Any = field(default=None, repr=False)
-    queue: str | None = None
-    names_queue: bool = False  # whether its own options name a queue, even the default one
+    queue: str | None = None  # With None, the schedule uses the task's own queue.
+    names_queue: bool = False  # Celery then ignores its routes, even if the entry names the default queue.
     paused: bool = False
     missed: Missed = "latest"  # Beat also runs an overdue task once.
     notes: list[str] = field(default_factory=list)

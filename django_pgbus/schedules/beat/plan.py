@@ -24,7 +24,7 @@ from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.schedules import registry, stats, store
 from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, schedule_name
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
-from django_pgbus.schedules.jobs import backend_of
+from django_pgbus.schedules.jobs import checked_backend
 from django_pgbus.schedules.operations import pause_schedule, schedule
 from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.lookup import imported
@@ -66,7 +66,7 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
     """
     registry.autodiscover()
     schedules_in_code = registry.registry.definitions()
-    # Only the schedules that workers fire from `beat_schedule` have a sender.
+    # A sender enqueues a schedule's jobs through Celery. Only the schedules that workers fire from `beat_schedule` have one.
     fired_tasks = {other.name: other.target.path for other in schedules_in_code if other.target.sender()}
     if for_code:
         schedules_in_code = [other for other in schedules_in_code if other.name not in fired_tasks]
@@ -84,7 +84,8 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
 def compare(steps: Sequence[Step]) -> list[Step]:
     """Return the import steps, adjusted to the schedules that are already stored. Locks: none."""
     rows = store.find(step.entry.name for step in steps if step.definition)
-    # Beat runs two equal entries twice, so they are not duplicates of each other. translate() has checked those in code.
+    # Look for stored schedules that duplicate an entry. Leave out those of other entries, because beat too runs two equal
+    # entries twice, and the schedules in code, which translate() has checked.
     ignored_names = {step.entry.name for step in steps} | registry.registry.declarations.keys()
     others_by_task = defaultdict(list)
     for other in stats.newest(limit=stats.MAX_ROWS):
@@ -145,6 +146,7 @@ def _step(entry: BeatEntry, task_paths: Mapping[str, str], schedules_in_code: Se
     except (UntranslatableError, PgbusError, InvalidTask) as error:
         return Step(entry=entry, action="refuse", reason=str(error))
     step = _skip_if_duplicate(Step(entry=entry, action="create", definition=definition), schedules_in_code)
+    # A duplicate is skipped even if it has the name of the schedule in code, because it needs no import.
     if step.definition and any(other.name == definition.name for other in schedules_in_code):
         return _refuse_name_in_code(entry)
     return step
@@ -201,14 +203,14 @@ def _load_task(entry: BeatEntry, path: str) -> AnyTask:
     if not isinstance(task, Task):
         kind = "still a Celery task" if hasattr(task, "apply_async") else f"a {type(task).__name__}, not a task"
         raise UntranslatableError(f"{path} is {kind}. Decorate it with django_pgbus.task, or {advice}")
-    backend_of(task)  # Raises InvalidSchedule unless the task uses PgbusBackend.
+    checked_backend(task)
     return task if entry.queue is None else task.using(queue_name=entry.queue)
 
 
 def _adjust_to_row(step: Step, definition: Definition, row: store.StoredSchedule) -> Step:
     if row.is_in_code:
         return _refuse_name_in_code(step.entry)
-    # Any other row of @recurring has been removed from the code. The import always takes such a row over.
+    # If `declared_by` is set here, the schedule has been removed from the code, and the import always takes its row over.
     is_run_time_row = row.declared_by is None
     old = row.definition
     if is_run_time_row and old.target.path != definition.target.path:
@@ -218,7 +220,7 @@ def _adjust_to_row(step: Step, definition: Definition, row: store.StoredSchedule
     new = replace(definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
     if _is_same_timing(new, old):  # A timing that is only written differently is no change.
         new = replace(new, timing=old.timing)
-    if step.entry.missed not in ("latest", old.missed):  # Celery's settings ask for a policy other than the default.
+    if step.entry.missed not in ("latest", old.missed):  # "latest" is only the default, so losing it needs no note.
         step.entry.notes.append(f"The schedule exists, and keeps missed={old.missed!r}.")
     is_unchanged = replace(new, payload=old.payload) == old and _is_same_call(new, old) and is_run_time_row
     return replace(step, definition=new, action="leave" if is_unchanged else "update")
@@ -227,8 +229,6 @@ def _adjust_to_row(step: Step, definition: Definition, row: store.StoredSchedule
 def _refuse_name_in_code(entry: BeatEntry) -> Step:
     return Step(entry=entry, action="refuse", reason="The code declares a schedule of this name. Rename one of them.")
 
-
-# --- Describe what an import from Celery beat does, as a text report or as @recurring lines -----------------
 
 DRY_RUN_LABELS: Final[dict[Action, str]] = {
     "create": "Would create",
