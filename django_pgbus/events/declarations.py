@@ -70,6 +70,7 @@ def _import_for_lookup(path: str) -> Handler | None:
 
 def _resolve(name: str, declaration: Declaration | None) -> str | None:
     """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
+    # Import first, because that may register a handler with this `name=`, which wins over whatever the old path leads to.
     handler_at_path = _import_for_lookup(path_of(name, declaration))
     handler = handler_named(name) or handler_at_path
     if handler is None:
@@ -91,6 +92,7 @@ HANDLERS: Final = Kind(
     resolve=_resolve,
     stored=_subscribed_names,
     handles=covers,
+    # Only workers store event claims, so an alias that is added after `migrate` still counts until one of them has run.
     allows_late_alias=True,
 )
 KINDS: Final = (HANDLERS,)

@@ -79,8 +79,8 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     """
     Enqueue a finished job's event for its handler, in the caller's transaction.
 
-    `is_repeat` says that the handler has completed the event before. Otherwise an idempotent handler gets an ordinary job,
-    which is skipped if a duplicate handles the event first.
+    The job is a rerun, unless the handler is idempotent and has never completed the event (`is_repeat` is false). That
+    handler gets an ordinary job, which completes the claim, or is skipped if a duplicate handles the event first.
 
     Return None, and enqueue nothing, if a duplicate is running. That is possible once the completed claim has been purged.
 

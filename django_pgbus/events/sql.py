@@ -130,7 +130,8 @@ PUBLISH_ONE = Statement(
     """
 )
 
-# Insert one ready job for one handler. Handlers receive `enqueued_at` as the event's `published_at`, so it is kept.
+# Insert the job by which an operator makes one handler handle an event again. Handlers receive `enqueued_at` as the
+# event's `published_at`, so the original time is kept.
 SEND_AGAIN = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, constraints, event_id, topic, enqueued_at)
@@ -150,8 +151,8 @@ FINISHED_COPIES = Statement(
     """
 )
 
-# The reruns of these events, whose payloads start with `prefix`. One statement has one snapshot, so it finds a job that is
-# moving between tables.
+# Find the jobs by which an operator has made a handler handle these events again. A mark at the start of the payload
+# (`prefix`) identifies them. One statement has one snapshot, so it finds a job that is moving between tables.
 RERUNS = Statement(
     sql="UNION ALL".join(
         f"""
@@ -271,10 +272,9 @@ UNBIND = Statement(
 # Forget that an operator has removed subscriptions of these handlers, so that they can be stored again.
 REBIND = Statement(sql="DELETE FROM pgbus_unbindings WHERE handler = ANY (%(handlers)s::text[])", locks=("unbindings",))
 
-# Return one row with two independent results:
-# - `handlers`, `patterns`: the subscriptions that operators have removed, as parallel arrays.
-# - `has_legacy_worker`: whether a live worker has stored no release, as is the case with version 0.3.0. After PostgreSQL
-#   restarts, every worker counts as live for one lease period.
+# Read two things that the releases do not tell about the subscriptions. Those that operators have removed must stay
+# removed. And a live worker of version 0.3.0, which stores no release, may need any subscription. After PostgreSQL
+# restarts, every worker counts as live for one lease period, so that it can reconnect.
 UNBOUND_AND_LEGACY = Statement(
     sql="""
     SELECT coalesce(array_agg(unbound.handler), '{}') AS handlers,
@@ -307,13 +307,11 @@ SUBSCRIPTIONS = Statement(
 # `= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See
 # `Statement` for the reason.
 
-# Read event claims without locking them. `holder` is the row of the job that took the claim, unless the job's
-# delivery number has changed since.
+# Read event claims without locking them. The columns are the fields of `EventClaim`.
 #
-# - `remaining`: the seconds for which the claim is certain to stay valid.
-# - `silent`: the claim has expired. It is pending, and neither it nor its holder has a valid lease.
-# - `has_message`: the job that took the claim is ready, running or delayed, and not cancelled.
-# - `topic`: the topic of that job, or NULL if the job is no longer stored.
+# A pending claim stays valid while either it or its run (`holder`) has a valid lease. Once neither has, the claim can be
+# taken over. A duplicate may be skipped only if the claim's job is going to handle the event, so `has_message` is false for
+# a cancelled job. The job's topic lets the worker warn if two different events share an id.
 #
 # For one lease period after PostgreSQL starts, no lease counts as expired, which gives workers time to reconnect.
 # OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.

@@ -79,7 +79,7 @@ def declare_for_migrate() -> int:
 
     Locks: subscriptions, unbindings.
     """
-    return _declare_release(rebinds=True, waits=True)
+    return _declare_release(rebinds=True, waits_for_locks=True)
 
 
 def declare_at_start(*, rebinds: bool = True) -> int:
@@ -93,19 +93,18 @@ def declare_at_start(*, rebinds: bool = True) -> int:
     """
     if not known.has_own_release():
         return declare(lock_timeout=reconciling.SUBSCRIPTION_LOCK_TIMEOUT)
-    return _declare_release(rebinds=rebinds, waits=False)
+    return _declare_release(rebinds=rebinds, waits_for_locks=False)
 
 
-def _declare_release(*, rebinds: bool, waits: bool) -> int:
+def _declare_release(*, rebinds: bool, waits_for_locks: bool) -> int:
     """
     Update the subscriptions from the recorded releases, and return how many this process's code declares.
 
-    rebinds: whether to restore the subscriptions that an operator has removed, and to send `subscriptions_declared`.
-        For example, it is False when a worker repeats its write after reconnecting.
-    waits: whether to wait for locks without a timeout.
+    Only `migrate` and a worker's start restore the subscriptions that an operator has removed (`rebinds`). A worker's later
+    writes, such as after reconnecting, leave them removed, and do not send `subscriptions_declared` again.
     """
     own_handlers = HANDLERS.declared()
-    reconciling.reconcile(own_handlers=own_handlers, rebinds=rebinds, waits=waits)
+    reconciling.reconcile(own_handlers=own_handlers, rebinds=rebinds, waits=waits_for_locks)
     count = sum(len(declaration.terms["patterns"]) for declaration in own_handlers.values())
     if count and rebinds:
         signals.subscriptions_declared.send_robust(sender=None, count=count)
@@ -126,7 +125,7 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
     Remove a handler's subscription to one pattern (by default, to all patterns), and return the removed patterns.
 
     The handler still receives events that were already published. If the handler is still in the code, the next
-    `runworker` or `migrate` subscribes it again.
+    `runworker` or `migrate` subscribes it again. The log names `by` as the one who removed it.
 
     Locks: subscriptions.
     """

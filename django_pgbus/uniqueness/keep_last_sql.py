@@ -35,8 +35,8 @@ def _duplicates_in(table: str, place: str, is_waiting: str) -> str:
     """
 
 
-# For each task and text of constraints, read the newest ready jobs and the newest due parked jobs that have the same task
-# and uniqueness key, and an id below `below`. `nth` is the position in the arrays, from 1.
+# Read a page of duplicates for each of several jobs: the newest ready ones, and the newest due parked ones. The caller
+# pages from the newest to the oldest, by passing the lowest id that it has read as `below`.
 #
 # The subquery hides the limit, so the planner expects to need a tenth of the rows. It then reads them in index order, even
 # if it underestimates a frequent key.
@@ -95,7 +95,8 @@ LOCK_READY_DUPLICATES = Statement(
     locks=("messages",),
 )
 
-# Lock the slots of these jobs, and return the jobs whose slots another transaction has locked.
+# Lock the slots of these jobs, and return the jobs whose slots another transaction has locked. Those jobs are left alone,
+# because freeing such a slot would wait for the lock.
 LOCK_SLOTS_OF_DUPLICATES = Statement(
     sql="""
     WITH locked AS MATERIALIZED (

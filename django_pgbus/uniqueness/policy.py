@@ -1,4 +1,9 @@
-"""The uniqueness rule: `Unique` as a task declares it, and `BoundKey` as a job stores it."""
+"""
+The uniqueness rule: `Unique` as a task declares it, and `BoundKey` as a job stores it.
+
+With "keep_last", a waiting job replaces its older duplicates, provided that neither it nor they have ever started. A job
+has never started while its delivery number equals the `unstarted_delivery` of its stored rule.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +61,7 @@ class Unique(Rule):
         return choice_problem("on_conflict", self.on_conflict, get_args(OnConflict))
 
     def conflict(self, task: AnyTask) -> str | None:
-        """Return an error text if "keep_last" is combined with a concurrency limit that rejects jobs, or else None."""
+        """Return the reason for an InvalidTask if the task's other options rule this one out, or else None."""
         limit = getattr(task, "limit", None)
         if self.on_conflict == "keep_last" and isinstance(limit, Rule) and limit.may_reject:
             return (
@@ -67,7 +72,9 @@ class Unique(Rule):
 
     def bind(self, key: str, name: str) -> BoundKey:
         """Return the rule to store with one job. `name` is what operators see of a hashed or secret key, or else ""."""
-        if self.on_conflict == "keep_last":  # It is stored as "reject", for the reason given at `unstarted_delivery`.
+        if self.on_conflict == "keep_last":
+            # Workers of django-pgbus 0.5.0 do not know "keep_last". With "reject" they let the job wait for its key, and
+            # newer workers recognize "keep_last" by `unstarted_delivery`. A new job's delivery number is 0.
             return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict="reject", unstarted_delivery=0)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
 
@@ -96,15 +103,13 @@ class BoundKey(Bound):
 
     strategy: str
     on_conflict: str
-    # Only "keep_last" sets this. It is stored as "reject", so that django-pgbus 0.5.0, which lacks it, lets the job wait.
-    # The value is the last delivery number at which the job had never started. A job may replace another, or be replaced,
-    # only while it still has this number. See `keep_last.py`.
+    # None unless the task has "keep_last". Parking raises it along with the delivery number, until the job first starts.
     unstarted_delivery: int | None = None
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
-        match terms:
+        match terms:  # Only a "keep_last" job has this form. In any other, `unstarted_delivery` is ignored.
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return cls(
                     key=key, name=name, strategy="while_executing", on_conflict="reject", unstarted_delivery=number
