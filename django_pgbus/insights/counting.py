@@ -14,7 +14,7 @@ from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
 
 PART: Final = "counting of runs"  # names this work in the `loop_failed` signal
-FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
+FIRST_WRITE_SECONDS: Final = 1.0
 MAX_WRITE_INTERVAL_SECONDS: Final = 2.0  # so that the current rates follow a change within seconds
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
@@ -36,10 +36,11 @@ class Counter:
         self._tally = Tally()
         self._next_write_at = 0.0
         self._written_at = float("-inf")
-        self.flush_requested = False  # set at shutdown, to write without waiting
+        self.flush_requested = False  # The completer sets this at shutdown, which then waits until it is cleared here.
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
         """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
+        # The first run since the last write schedules the next. After an idle period, that comes before a full interval.
         if not self._tally:
             self._next_write_at = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add

@@ -22,7 +22,6 @@ from django_pgbus.queues.message import Delivery
 
 # The maximum number of (task, queue) pairs that a worker counts separately between two writes of its statistics.
 MAX_PAIRS: Final = 500
-# How long the INSERT of the statistics waits if their table is locked.
 WRITE_LOCK_TIMEOUT: Final = "100ms"
 # The key, with an empty queue and task, under which runs are counted once the maximum number of pairs is reached.
 OVERFLOW_PAIR: Final = ("", "", False)
@@ -89,7 +88,9 @@ class Tally:
             sums.longest = ran_for
         ready_at = delivery.ready_at
         started_at = delivery.started_at
-        if ready_at is not None and started_at:
+        if (
+            ready_at is not None and started_at
+        ):  # The time of readiness can be unknown, and the start is 0 until a run begins.
             waited = started_at - ready_at if started_at > ready_at else 0.0
             sums.wait_seconds += waited
             sums.wait[bisect_left(BOUNDS, waited)] += 1

@@ -357,7 +357,8 @@ PACES = Statement(
     """
 )
 
-# Compute the all-time average run time of some tasks. As in `TOTALS`, the 'raw' rows are not part of the totals yet.
+# Compute the all-time average run time of some tasks. The 'raw' rows are read too, because they are not part of the totals
+# yet. If there are more than `reach` rows, the order keeps the totals and then the newest raw rows.
 USUAL_SECONDS = Statement(
     sql="""
     SELECT task, sum(run_seconds) / sum(runs)::float8 AS seconds
@@ -373,7 +374,8 @@ USUAL_SECONDS = Statement(
     """
 )
 
-# Each task's average run time in the period whose condition replaces the braces.
+# Each task's average run time in the period whose condition replaces the braces, if it had at least `runs` runs. The empty
+# task is left out, because it mixes the runs of a worker that had too many tasks to count separately.
 _AVERAGES = """
         SELECT task, sum(succeeded + failed + dead + snoozed)::bigint AS runs,
                sum(run_seconds) / sum(succeeded + failed + dead + snoozed)::float8 AS seconds
@@ -387,7 +389,8 @@ _RECENT = "bucket >= statement_timestamp() - %(recent)s::interval"
 _DAY_BEFORE = """bucket >= statement_timestamp() - %(until)s::interval - interval '24 hours'
           AND bucket < statement_timestamp() - %(until)s::interval"""
 
-# Compare each task's average run time in a recent period with that of the 24 hours that ended `until` ago.
+# Compare each task's average run time in a recent period with that of the 24 hours that ended `until` ago. The average
+# must have grown both by `factor` and by `seconds`, so that a few milliseconds more in a fast task do not count.
 SLOWDOWNS = Statement(
     sql=f"""
     SELECT task, recent.seconds AS now, earlier.seconds AS before, recent.runs

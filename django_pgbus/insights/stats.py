@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 MAX_QUEUES: Final = 1000
 # `totals()` reads at most this many rows of all-time run statistics, and at most this many recent rows that are not yet
-# merged into them.
+# merged into them. The statements call this limit `reach`.
 MAX_TOTAL_ROWS: Final = 100_000
 # `by_task(order="slowest")` ranks only this many tasks by their 95th percentile: those with the highest average run time.
 SLOWEST_CANDIDATES: Final = 1000

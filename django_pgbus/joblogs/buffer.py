@@ -24,8 +24,8 @@ MAX_TAIL: Final = 24_000
 MAX_RECORD: Final = 6_000
 # A cut can leave a part of a secret that is too short to be recognized. This much more is cut after masking.
 CUT_MARGIN: Final = 500
-# How long and how many records may wait for the project's filters in other threads.
-FILTER_SECONDS: Final = 0.05
+# Nothing reports the end of a log call in another thread, so its record stays pending only within these limits.
+MAX_PENDING_SECONDS: Final = 0.05
 MAX_PENDING: Final = 100
 
 
@@ -35,12 +35,12 @@ class Excerpt(NamedTuple):
     head: str
     cut: int
     tail: str
-    is_kept: bool  # The log is stored even if the run succeeds.
+    is_kept_after_success: bool
 
 
 class _Record(NamedTuple):
     text: str
-    cut_characters: int  # They are missing from the middle of `text`.
+    cut_characters: int  # A record above MAX_RECORD loses its middle.
 
 
 class Pending(NamedTuple):
@@ -51,7 +51,7 @@ class Pending(NamedTuple):
     message: str
     trace: str
     is_observed: bool = False
-    is_redacted: bool = False  # by a formatter
+    is_redacted_by_formatter: bool = False
 
 
 class Buffer:
@@ -63,23 +63,30 @@ class Buffer:
         self.head: list[_Record] = []
         self.tail: deque[_Record] = deque()
         self.cut = 0
-        self.withheld: Counter[str] = Counter()  # the records that only an unobserved handler got, by its class name
+        # Records that went only to a handler that may redact them unseen are not copied. An excerpt names the handlers.
+        self.withheld_by_handler: Counter[str] = Counter()
         self._total_size = self._tail_size = 0
         self.relayed: Excerpt | None = None  # replaces the records if a child of the process pool runs the job
-        self.has_news = False
+        self.has_news = False  # Without news, a running job gets no further excerpt.
         self.next_excerpt_at = time.monotonic()
-        self.is_stored = False
+        self.is_stored = False  # If so, a run that ends without keeping its log must delete the row.
 
-    def settle(self, *, has_ended: bool = False) -> None:
-        """Add the pending records that were handled. Prefer a formatter's message, which a handler may have redacted."""
+    def settle(self, *, has_run_ended: bool = False) -> None:
+        """
+        Add the pending records to the log in order, up to the first whose log call may still be running in another thread.
+
+        Until that call ends, a further handler may accept the record and replace its entry in `pending` with a redacted
+        text. This applies to an observed record too. With `has_run_ended`, the run is over and no record waits.
+        """
         while self.pending:
             key = next(iter(self.pending))
             pending = self.pending[key]
             record = pending.record
-            # A formatter sets `record.message`, so the attribute shows that a handler has written the record.
+            # An unobserved record was copied before any filter ran. The formatter that writes it sets `record.message`,
+            # which is then the better text, because it is redacted. An observed record keeps the text that was copied.
             written_message = None if pending.is_observed else getattr(record, "message", None)
-            may_be_in_filters = written_message is None and record.thread != threading.get_ident() and not has_ended
-            if may_be_in_filters and len(self.pending) < MAX_PENDING and _age(record) < FILTER_SECONDS:
+            may_still_change = written_message is None and record.thread != threading.get_ident() and not has_run_ended
+            if may_still_change and len(self.pending) < MAX_PENDING and _age(record) < MAX_PENDING_SECONDS:
                 return
             self.pending.pop(key, None)
             message = pending.message

@@ -63,7 +63,7 @@ class _Call:
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
     original_record_id: int
     owners: Sequence[logging.Filterer]
-    unobserved: str  # the handler under which the record counts as withheld until it is accepted, or ""
+    unobserved: str  # Unless it is "", the record counts as withheld by this handler until an owner accepts it.
     precedence: _Precedence | None = None  # of the stored text; None until an owner accepts the record
 
 
@@ -108,9 +108,8 @@ def install() -> None:
         # makeLogRecord() creates a record without a name.
         if not record.name or record.name in _IGNORED_LOGGERS:
             return record
-        if (
-            factory is not _Process.factory
-        ):  # A later factory of ours has called this one, and copies the record itself.
+        # If the project has wrapped this factory, `install()` has put a later one on top, which copies the record itself.
+        if factory is not _Process.factory:
             return record
         if (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
             owners = redaction.observe(record, _accepted)
@@ -128,9 +127,11 @@ def _expect(log: Buffer, record: logging.LogRecord, owners: Sequence[logging.Fil
     """Remember a log call until one of `owners` accepts its record."""
     if unobserved := redaction.unobserved(record, owners):
         with _Process.lock:
-            if not log.withheld[unobserved]:  # The excerpt's note names the handlers, but does not count their records.
+            if not log.withheld_by_handler[
+                unobserved
+            ]:  # The excerpt's note names the handlers, but does not count their records.
                 log.has_news = True
-            log.withheld[unobserved] += 1
+            log.withheld_by_handler[unobserved] += 1
     if owners:
         _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners, unobserved))
 
@@ -148,17 +149,19 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     if job is None or (log := log_of(job)) is None:
         return
     call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
+    # An observer stays on its handler or logger, so it also reports records that `_expect()` did not register for it.
     if call is None or owner not in call.owners:
         return
     pending = _formatted(record, owner)
-    precedence = _Precedence(pending.is_redacted, id(record) != call.original_record_id)
+    precedence = _Precedence(pending.is_redacted_by_formatter, id(record) != call.original_record_id)
     with _Process.lock:
         if call.precedence is None:
             call.precedence = precedence
             if call.unobserved:
-                log.withheld[call.unobserved] -= 1
+                log.withheld_by_handler[call.unobserved] -= 1
             _append(log, call, pending)
-        elif call in log.pending and precedence >= call.precedence:  # A filter may also change the record in place.
+        # On a tie the later text wins, because that handler's filter may have redacted the record in place.
+        elif call in log.pending and precedence >= call.precedence:
             call.precedence = precedence
             log.pending[call] = pending
 
@@ -195,14 +198,21 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
         prefix = f"{timestamp}.{int(record.msecs):03}Z {record.levelname} {record.name}: "
         return Pending(
-            record, prefix, text, suffix, is_observed=owner is not None, is_redacted=redacted_text is not None
+            record,
+            prefix,
+            text,
+            suffix,
+            is_observed=owner is not None,
+            is_redacted_by_formatter=redacted_text is not None,
         )
     except Exception as error:
         if type(error).__module__ in _INTERRUPTING:
             raise
         note = f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}."
         # The note counts as redacted, so that another handler's unredacted text cannot replace it.
-        return Pending(record, prefix="", message=note, trace="", is_observed=owner is not None, is_redacted=True)
+        return Pending(
+            record, prefix="", message=note, trace="", is_observed=owner is not None, is_redacted_by_formatter=True
+        )
 
 
 def latest(job: Delivery) -> Excerpt | None:
@@ -220,12 +230,12 @@ def final(outcome: Outcome) -> Excerpt | None:
     """Return the log of a run that has ended, or None if there is nothing to keep."""
     job = outcome.delivery
     log = log_of(job)
-    if log is None or not (log.head or log.pending or log.relayed or log.withheld):
+    if log is None or not (log.head or log.pending or log.relayed or log.withheld_by_handler):
         return None
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
     if went_well and not _is_kept_after_success(job, log):
         return None
-    return _excerpt(job, log, has_ended=True)
+    return _excerpt(job, log, has_run_ended=True)
 
 
 def relay(job: Delivery, excerpt: Excerpt) -> None:
@@ -236,20 +246,20 @@ def relay(job: Delivery, excerpt: Excerpt) -> None:
 
 
 def _is_kept_after_success(job: Delivery, log: Buffer) -> bool:
-    if log.relayed:
-        return bool(log.relayed.is_kept)
-    # A workflow snoozes to retry a failed step.
+    if log.relayed:  # The child has decided, because the workflow's steps ran there.
+        return bool(log.relayed.is_kept_after_success)
+    # A workflow snoozes to retry a failed step. That run looks as if it went well, but its log is needed.
     return log.keep == "always" or bool(job.workflow and job.workflow.has_failed_step)
 
 
-def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
+def _excerpt(job: Delivery, log: Buffer, *, has_run_ended: bool = False) -> Excerpt:
     with _Process.lock:
-        log.settle(has_ended=has_ended)
+        log.settle(has_run_ended=has_run_ended)
         head = list(log.head)
         cut = log.cut
         tail = list(log.tail)
-        log.has_news = bool(log.pending)
-        handlers = sorted(name for name, count in log.withheld.items() if count > 0)
+        log.has_news = bool(log.pending)  # The records that still wait need a later excerpt.
+        handlers = sorted(name for name, count in log.withheld_by_handler.items() if count > 0)
     if log.relayed:
         return log.relayed
 
@@ -260,7 +270,7 @@ def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
     if cut:
         tail_text = "\n".join([text_of(tail, scrub, MAX_TAIL), *notes])
         head_text = text_of(head, scrub, MAX_HEAD)
-    else:
+    else:  # Nothing is missing, so the records are masked and shown as one text.
         head_text = text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL)
         tail_text = "".join(notes)
-    return Excerpt(head_text, cut, tail_text, is_kept=_is_kept_after_success(job, log))
+    return Excerpt(head_text, cut, tail_text, is_kept_after_success=_is_kept_after_success(job, log))

@@ -82,13 +82,14 @@ def _logger_of(record: logging.LogRecord) -> logging.Logger | None:
 
 
 def _is_observed(owner: logging.Filterer) -> bool:
+    # A filter that the project adds after the observer could redact the record unseen.
     return bool(owner.filters) and isinstance(owner.filters[-1], _Observer)
 
 
 def _may_write(handler: logging.Handler, level: int) -> bool:
     if isinstance(handler, logging.NullHandler) or level < handler.level:
         return False
-    listener = getattr(handler, "listener", None)
+    listener = getattr(handler, "listener", None)  # A QueueHandler leaves the writing to its listener's handlers.
     if isinstance(listener, QueueListener) and listener.respect_handler_level:
         return any(_may_write(target, level) for target in listener.handlers)
     return True
@@ -106,6 +107,7 @@ def redacted(owner: logging.Filterer, record: logging.LogRecord, values: Iterabl
 
 
 def _shows(output: str, value: object) -> bool:
+    # None and booleans hold no secret, and a formatter may spell them differently, as JSON does.
     if value is None or isinstance(value, bool) or (text := str(value)) in output:
         return True
     # A JSON formatter escapes the text, which is no redaction.

@@ -29,7 +29,7 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
 PART: Final = "storing of logs"  # names this work in the `loop_failed` signal
-LIVE_AFTER_SECONDS: Final = 3.0  # how long a job runs before its log is first stored
+LIVE_AFTER_SECONDS: Final = 3.0  # A shorter run stores its log only when it ends.
 INTERVAL_SECONDS: Final = 1.0
 MAX_LIVE_LOGS: Final = 50  # per interval, so that outcomes do not wait long
 MAX_RUNS: Final = 10  # per job: the first and the latest ones
@@ -72,7 +72,8 @@ class LogWriter:
             if changes:
                 write(changes)
         except Exception as error:
-            for job in changes:  # A job that hangs logs nothing more that would cause another try.
+            # Make `write_if_due()` try these logs again. A job that hangs would log nothing more to cause that.
+            for job in changes:
                 buffer_of(job).has_news = True
             if is_connection_loss(error):
                 raise
@@ -91,7 +92,8 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
         sql.MAKE_ROOM.count(
             ids=numbers([job.id for job in logs]),
             deliveries=numbers([job.delivery for job in logs]),
-            # A new excerpt and the job's first run each take one of the MAX_RUNS places.
+            # How many of the job's other runs keep their log, besides its first. A new excerpt and that first run each
+            # take one of the MAX_RUNS places. A run that only deletes its log needs no room.
             latest=numbers([MAX_RUNS - 2 if log else MAX_RUNS for log in logs.values()]),
         )
         if excerpts:
@@ -103,5 +105,6 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
                 cuts=numbers([excerpt.cut for excerpt in excerpts.values()]),
                 tails=texts([excerpt.tail for excerpt in excerpts.values()]),
             )
-        for job in excerpts:  # Before the commit, whose reply may be lost.
+        # Set this before the commit, whose reply may be lost. Otherwise a run that then succeeds would leave its row.
+        for job in excerpts:
             buffer_of(job).is_stored = True

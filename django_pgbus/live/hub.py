@@ -53,7 +53,9 @@ class Feed:
         self.hub = hub
         self.clients: set[Any] = set()
         self.poll_requested = asyncio.Event()
-        self.polled = asyncio.Event()
+        self.polled = (
+            asyncio.Event()
+        )  # `_run()` sets and clears it at once, so a wait always lasts until the next poll ends.
         # An empty context, because the task outlives the request that started it.
         self.task = asyncio.create_task(self._run(), context=contextvars.Context())
 
@@ -70,11 +72,11 @@ class Feed:
             was_requested = self.poll_requested.is_set()
             self.poll_requested.clear()
             has_more = await self.poll()
-            # Wake only the clients that are waiting now.
             self.polled.set()
             self.polled.clear()
             await asyncio.sleep(0 if has_more else began_at + MIN_POLL_SECONDS - time.monotonic())
-            if not (has_more or was_requested):  # After a notification, one more poll finds the commits that sent none.
+            # A busy producer skips notifications, so a requested poll is followed by another, which finds those commits.
+            if not (has_more or was_requested):
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(began_at + POLL_SECONDS - time.monotonic()):
                         await self.poll_requested.wait()
@@ -89,17 +91,17 @@ class Hub:
         self._reader = Reader()
         self._external_reader: Reader | None = None
         self._listener: ListenLoop | None = None
-        self._sockets: dict[int | None, list[int]] = {}  # the web server's listening sockets, by port
+        self._listening_sockets_by_port: dict[int | None, list[int]] = {}  # None stands for a Unix socket.
         self.stopping: asyncio.Future[None] = self._loop.create_future()  # done once the web server begins to stop
         self.next_reset_at = 0.0  # when the next browser may be told to reload its page
         _start(self._reader)
 
     def watch(self, port: int | None) -> bool:
         """Set `stopping` when the web server stops listening on a port. Return False if its socket cannot be found."""
-        if port not in self._sockets:
-            self._sockets[port] = listening.find(port)
+        if port not in self._listening_sockets_by_port:
+            self._listening_sockets_by_port[port] = listening.find(port)
             self._check_sockets(port)
-        return bool(self._sockets[port])
+        return bool(self._listening_sockets_by_port[port])
 
     def listen(self) -> None:
         """Poll a stream's feed whenever its producers send a notification."""
@@ -110,11 +112,11 @@ class Hub:
 
     async def call(self, function: Callable[..., T], *args: Hashable, is_external: bool = False) -> T | None:
         """
-        Call a function on the reader's connection. One that `is_external` may wait for another server, so it runs apart.
+        Call a function on the reader's connection. With `is_external`, use the reader for Celery's result backend.
 
         Return None if the database is unreachable, a table is locked, or the web server is stopping.
         """
-        reader = self._start_external_reader() if is_external else self._reader
+        reader = self._running_external_reader() if is_external else self._reader
         result: asyncio.Future[Any] = asyncio.wrap_future(reader.submit(function, args))
         try:
             await asyncio.wait([result, self.stopping], return_when=asyncio.FIRST_COMPLETED)
@@ -131,7 +133,7 @@ class Hub:
             for loop in filter(None, (self._reader, self._external_reader, self._listener)):
                 loop.stop()
 
-    def _start_external_reader(self) -> Reader:
+    def _running_external_reader(self) -> Reader:
         if self._external_reader is None:
             self._external_reader = Reader()
             self._external_reader.outage = self._reader.outage
@@ -141,7 +143,7 @@ class Hub:
     def _check_sockets(self, port: int | None) -> None:
         if self.stopping.done() or _hubs.get(self._loop) is not self:
             return
-        if all(listening.is_listening(descriptor, port) for descriptor in self._sockets[port]):
+        if all(listening.is_listening(descriptor, port) for descriptor in self._listening_sockets_by_port[port]):
             self._loop.call_later(POLL_SECONDS, self._check_sockets, port, context=contextvars.Context())
         else:
             self.stopping.set_result(None)

@@ -142,7 +142,7 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
 
 def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:
     """Return the state of a Celery task. Its progress comes from `report_progress()`, or else from `update_state()`."""
-    row = jobs.get(task.job_id or 0)
+    row = jobs.get(task.job_id or 0)  # No job has the id 0.
     progress = row if row and row.done is not None else task
     percent = task.percent
     if progress.done is not None and progress.total:
@@ -169,7 +169,7 @@ def _canvas_state(
     canvas: external.Followed, readings: Mapping[str, external.Reading], jobs: Mapping[int, Any]
 ) -> State:
     """Return the state of a Celery task, or that of a canvas, whose `done` and `total` count tasks."""
-    if canvas.ids and readings.keys().isdisjoint(canvas.ids):
+    if canvas.ids and readings.keys().isdisjoint(canvas.ids):  # An empty group is not unknown. It succeeds below.
         return State()
     if len(canvas.ids) == 1 and not canvas.is_group:
         return _task_state(readings[canvas.ids[0]], jobs)
@@ -290,6 +290,7 @@ class JobClient(responses.Client):
         if feed.error is not None:
             raise RuntimeError("Could not read the state of the jobs for live updates.") from feed.error
         state = feed.states.get(self.subject)
+        # The state is None if the poll began before this client joined, or if the database could not be read.
         if state is None or state == self._state:
             return b""
         if not self._template:
@@ -321,7 +322,8 @@ class JobClient(responses.Client):
             if isinstance(error, DatabaseError) and is_connection_loss(error):  # The template is not at fault.
                 raise
             logger.exception("Skipped a live update of job %s, because rendering failed.", state.job_id)
-            return responses.event("position", id=id, name="position")  # The browser must not ask for it again.
+            # This event only passes on the id, so that a browser that reconnects does not ask for the same state again.
+            return responses.event("position", id=id, name="position")
 
     def _data(self, state: State) -> Any:
         data = {name: getattr(state, name) for name in FIELDS}
@@ -336,7 +338,7 @@ class JobClient(responses.Client):
             return None if job is None else results.stored(job, DEFAULT_TASK_BACKEND_ALIAS)
 
         def return_value() -> Any:
-            if state.value is not None:
+            if state.value is not None:  # Celery's result backend has supplied it.
                 return state.value
             if state.status == "SUCCESSFUL" and (task_result := result()):
                 return task_result.return_value

@@ -8,6 +8,9 @@ The fence *observes* the appends in progress. All positions up to its `settled` 
 be skipped. A restart or failover gives the stream a new *identity*, because positions may then be issued again. A reader
 that may have missed entries is *reset*: it continues from a final position, and its browser reloads the page.
 
+A cursor's *anchor* is a checksum of the position and time of the newest entry up to it. After a failover, the new server
+compares the anchor with its own entry, and lets the browser resume if they match.
+
 `state` is the first row of the latest read. It has the stream's `identity` and `head`, and `earlier`: the position and time
 of the newest entry up to where the read began, or None. A read with `limit=0` only refreshes `state`.
 """
@@ -36,9 +39,9 @@ PAGE_BYTES: Final = 2 << 20
 # How long `position()` waits for the appends that are in progress. Afterwards it returns an earlier position.
 APPEND_WAIT_SECONDS: Final = 0.25
 APPEND_POLL_SECONDS: Final = 0.02
-# `position()` starts no more positions than this before the fence's `first_head`, or the browser would get them all.
+# A browser gets every entry after its start, so `position()` goes back at most this far for lack of observations.
 MAX_REPEATS: Final = 10_000
-OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, the process begins to observe again.
+OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, a fence's observations count as old.
 # The identity of a cursor that no process can resume from. Its client is reset once its position is final.
 UNPROVEN: Final = "unproven"
 _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,12})([0-9a-z]{0,20}))?")
@@ -46,22 +49,23 @@ _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,12})([0-9a-z]{0,20}))
 
 @dataclass(slots=True)
 class _Fence(Fence):
-    """A fence that also tells whether `settled` is low because of open appends, or because its observations are old."""
+    """
+    A fence that also tells why `settled` is behind the head.
+
+    The positions after `head_when_observing_began` were observed as they were issued, so open appends hold them back.
+    Those up to it may have been final for a long time, without this process having been there to prove it.
+    """
 
     identity: str = ""  # of the server and the sequence
     observed_at: float = float("-inf")
-    first_head: int = 0  # the head when this process began to observe the stream
+    head_when_observing_began: int = 0
 
 
 _fences: dict[str, _Fence] = {}  # by stream name
 
 
 class Cursor(NamedTuple):
-    """
-    A position, with the identity of the server and sequence that issued it. An empty identity matches any.
-
-    `anchor` identifies the newest entry up to the position, so that another server can tell whether it has that entry.
-    """
+    """A position, with the identity of the server and sequence that issued it. An empty identity matches any."""
 
     position: int
     identity: str
@@ -128,7 +132,7 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
 
         # Another server issued the cursor.
         is_intact = reader.is_intact(cursor)
-        if is_intact is None:
+        if is_intact is None:  # Send nothing, and ask again at the next poll.
             return Page(cursor)
         return page if is_intact else _reset(reader, cursor)
 
@@ -136,7 +140,8 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
 def _reset(reader: _Reader, cursor: Cursor) -> Page:
     """Return the page that resets a reader, or an empty page if the reset must wait."""
     start = reader.final_cursor()
-    # While a long append hides the start, a page that reloads would only be reset again.
+    # While a long append hides the start, a page that reloads would only be reset again. An UNPROVEN cursor therefore
+    # waits until its position is final, or the head if a failover has left that lower.
     lowest_start = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
     if start.identity == UNPROVEN or start.position < lowest_start:
         return Page(cursor)
@@ -201,6 +206,7 @@ class _Reader:
             return True
         if page.entries and page.entries[0].position == after + 1:
             return False
+        # A gap that may not be passed yet can still be filled by an open append, so it is no loss.
         return self.fence.passable > after and self._may_have_expired(after)
 
     def is_intact(self, cursor: Cursor) -> bool | None:
@@ -216,6 +222,7 @@ class _Reader:
             self.read(cursor.position, limit=0)
             if self.fence.settled < cursor.position or self.state.identity != identity:
                 return None
+        # Without an entry up to the cursor, this server has none that the browser could have missed.
         return not self.state.earlier or _anchor(*self.state.earlier) == cursor.anchor
 
     def final_cursor(self) -> Cursor:
@@ -229,14 +236,16 @@ class _Reader:
                 self.read(self.fence.settled)  # Consecutive visible entries are final too.
                 settled = self.fence.settled
                 self.read(settled, limit=0)
-                # A browser that starts at `settled` would get too many entries again, or be reset at once.
-                repeats = self.fence.first_head - settled
+                # Only the positions that were issued before this process observed count as repeats, since they may be
+                # long final. Refuse `settled` if a browser that starts there would get too many, or be reset at once.
+                repeats = self.fence.head_when_observing_began - settled
                 if repeats > MAX_REPEATS or (repeats > 0 and self._may_have_expired(settled)):
                     return Cursor(self.state.head, UNPROVEN)
                 break
             time.sleep(APPEND_POLL_SECONDS)
         cursor = Cursor(self.fence.settled, self.state.identity)
-        # One more read finds the anchor, which is of no use if the server has changed meanwhile.
+        # One more read finds the anchor. If the server has changed meanwhile, it has not proven the position, so the
+        # cursor keeps the old identity and gets no anchor.
         anchored_cursor = self.read(cursor.position, limit=0).end
         return anchored_cursor if anchored_cursor.identity == cursor.identity else cursor
 
@@ -245,8 +254,9 @@ class _Reader:
         fence = self.fence
         head = self.state.head
         now = time.monotonic()
+        # Nobody observed the positions that were issued during a pause. `final_cursor()` limits how many it sends again.
         if now - fence.observed_at > OBSERVING_PAUSE_SECONDS:
-            fence.first_head = head
+            fence.head_when_observing_began = head
         fence.head = head
         fence.observed_at = now
         if fence.settled < head and (xid_above_appenders := fence.check_appenders(self._id)):
@@ -254,7 +264,9 @@ class _Reader:
         return bool(fence.settled >= head)
 
     def _may_have_expired(self, after: int) -> bool:
-        # Retention removes the oldest entries first. Otherwise its gaps look like those of rolled-back appends.
+        # The gaps that retention leaves look like those of rolled-back appends. It removes the oldest entries first,
+        # though, so it has not got past `after` while an earlier entry is left. Position 0 never has an earlier entry, so
+        # there only the stream's age can rule retention out.
         return not self.state.earlier and bool(after or self.state.outlived_retention)
 
 

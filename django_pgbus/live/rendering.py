@@ -47,8 +47,10 @@ class ViewContext:
         self._thread = threading.get_ident()
         self._language = translation.get_language()
         self._zone = timezone.get_current_timezone()
-        self._checked_values: list[Any] | None = None  # those of `_variables` when a call last had nothing to restore
+        # The values of `_variables` when a call last had nothing to restore. While they stay, `run()` skips that check.
+        self._checked_values: list[Any] | None = None
         # A coroutine has a connection object of its own, on which the middleware of django-tenants has selected nothing.
+        # Its default schema is not the view's choice, so there only a tenant's schema is remembered.
         has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
         self._tenants = {
             connection.alias: tenants.selection(connection)
@@ -86,6 +88,8 @@ class ViewContext:
                 stack.enter_context(timezone.override(self._zone))
             for alias, selection in self._tenants.items():
                 stack.enter_context(tenants.selected(connections[alias], selection))
+            # Later calls can skip all this only if any change would show in `_variables`. A tenant is selected on the
+            # connection, and an older asgiref changes the language and time zone in place.
             if _COPIES_KEEP_LOCALS and not (lacks_language or lacks_zone or self._tenants):
                 self._checked_values = list(self._variables.values())
             return function(*args)

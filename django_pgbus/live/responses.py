@@ -61,7 +61,7 @@ _warned_at = -math.inf
 class Client:
     """What one response has sent so far, and what it must send next."""
 
-    is_finished = False
+    is_finished = False  # A subclass sets this to end an open response after the events that it has just returned.
 
     def poll(self) -> Iterator[bytes]:
         """Yield the events that are available now, reading on this thread's connection."""
@@ -163,7 +163,8 @@ def _send_once(client: Client) -> Iterator[bytes]:
     try:
         yield from client.poll()
     except DatabaseError as error:
-        if not is_connection_loss(error):  # After an error status, the browser would not try again.
+        # End normally during an outage, because the browser would not try again after an error status.
+        if not is_connection_loss(error):
             raise
     yield client.bookmark() + POLL_AGAIN
 
@@ -189,7 +190,7 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
         sent_at = time.monotonic()
         ends_at = sent_at + _lifetime(request, feed.hub)
         server_stopping = feed.hub.stopping
-        clients_for_next_retry = 0.0  # The browser gets a longer reconnection time once this many clients are open.
+        clients_for_next_retry = 0.0
         chunk = b""
         while True:
             now = time.monotonic()
@@ -197,10 +198,11 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
             if is_last:  # This response ends alone, so the browser may return soon.
                 chunk += _spread_retry(request, clients=1)
             elif (clients := len(_open_clients)) >= clients_for_next_retry:
-                # This is sent in advance, because the process may be killed.
+                # If the process is killed, all its browsers return together, so they get their delay in advance. It is
+                # sent again only when the clients have grown by half, and are too many for the shortest spread.
                 chunk += _spread_retry(request, clients)
                 clients_for_next_retry = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
-            is_last = is_last or server_stopping.done()
+            is_last = is_last or server_stopping.done()  # All responses end together then, so the long delay must stay.
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"
 
@@ -217,7 +219,9 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
             chunk = await client.receive(feed)
             if chunk.startswith(b"event: reset\n"):
                 await _wait_for_turn_to_reset(feed.hub)
-                if server_stopping.done():  # The page could not reload now. The next process resets it.
+                if (
+                    server_stopping.done()
+                ):  # Drop the event, since the page could not reload. The next process resets it.
                     return
     finally:
         leave()

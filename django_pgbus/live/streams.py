@@ -86,12 +86,14 @@ class StreamFeed(hub.Feed):
         if page is None:  # The database cannot be read at the moment.
             return False
         if self.cursor is None or page.is_reset or page.end.identity != self.cursor.identity:
-            self._pages.clear()
+            self._pages.clear()  # The next page may not continue the kept ones.
         if self.cursor and page.entries:
             self._trim()
             self._pages.append(_KeptPage(self.cursor.position, page))
         self.cursor = page.end
-        if page.has_more:
+        if (
+            page.has_more
+        ):  # A page that is not full has stopped at a gap, or is a reset. Poll again after the shortest pause.
             self.poll_requested.set()
         return len(page.entries) == PAGE_ENTRIES or page.size >= PAGE_BYTES
 
@@ -105,7 +107,7 @@ class StreamFeed(hub.Feed):
         return next((kept.page for kept in reversed(self._pages) if kept.after <= cursor.position), None)
 
     def _read(self) -> Page:
-        self.stream_id = logs.find(self.name).id
+        self.stream_id = logs.find(self.name).id  # The hub matches notifications by it. The lookup needs this thread.
         return read_page(self.name, self.cursor)
 
     def _trim(self) -> None:
@@ -153,7 +155,7 @@ class StreamClient(responses.Client):
             # The client had caught up, but has fallen behind all kept pages. End the response; the browser can resume.
             self.is_finished = True
             return b""
-        else:
+        else:  # The client is new, is still catching up, or has another server's cursor, so it reads for itself.
             page = await feed.hub.call(read_page, self._name, cursor)
         # The page is None while the database cannot be read.
         if page is None or (page.end == cursor and not page.is_reset):
@@ -175,7 +177,7 @@ class StreamClient(responses.Client):
         self._cursor = page.end
         if page.is_reset:
             return self._event("reset", page.end, name="reset")
-        if before is None:  # The first page has no entries. It only finds the position at which the client starts.
+        if before is None:  # Without a cursor, the page has no entries. It only finds the position at which to start.
             return self.bookmark()
         if self._view and page.entries:
             return self._view.run(self._entry_events, page, before)

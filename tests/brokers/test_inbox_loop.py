@@ -99,7 +99,7 @@ def test_an_unavailable_broker_still_fails_a_burst_after_the_shutdown(broker):
     with broker.outage(), running() as loop:
         until(lambda: loop.failed)
         loop.drain()
-        until(lambda: all(fetcher._is_done for fetcher in loop._fetchers))
+        until(lambda: all(fetcher._has_acknowledged_last_batch for fetcher in loop._fetchers))
     assert loop.failed == 1
 
 

@@ -42,8 +42,8 @@ class JobToEnqueue(NamedTuple):
     payload: Payload
     document: Document
     group: Hashable  # Jobs of one group can be inserted by one statement.
-    takes_locks: bool  # whether the enqueue of its group can wait for a uniqueness, concurrency or debounce key
-    has_secrets: bool
+    takes_locks: bool  # Two groups that lock keys could deadlock, so they are stored in separate transactions.
+    has_secrets: bool  # If the enqueue fails, the dead letter's body is then masked.
 
 
 class EventToPublish(NamedTuple):
@@ -123,7 +123,7 @@ class Examiner:
         is_late = job.expires_at is not None and job.expires_at <= self._now
         group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after, is_late)
         document = self._document(job.context, message)
-        takes_locks = is_ordered or self._takes_locks[job.task]
+        takes_locks = is_ordered or self._takes_locks[job.task]  # The ordered group may include a task that locks keys.
         return JobToEnqueue(task, payload, document, group, takes_locks, has_secrets)
 
     def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:

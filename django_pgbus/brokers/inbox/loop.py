@@ -31,7 +31,7 @@ from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.plugins.loops import MAX_WAIT_SECONDS, ConnectedLoop, Loop, LoopPlan, backoff
 from django_pgbus.postgres.own_connection import BY_INDEX
 
-STEP_SECONDS: Final = 1.0  # how often the loop looks whether a state is due to be saved; that needs no SQL
+STEP_SECONDS: Final = 1.0  # An idle step runs no SQL unless a state is due to be saved.
 
 
 @dataclass(slots=True)
@@ -135,8 +135,10 @@ class InboxLoop(ConnectedLoop):
             self._dead_lettered += batch.totals["dead_lettered"]
             self.close_other_connections()
         inbox.received_at = time.monotonic()
-        self._on_progress()  # before the batch leaves `fetched`, so that `--burst` looks for its jobs
-        if batch.stored:
+        # Tell the worker that it may have new jobs before the batch leaves `fetched`. Otherwise `--burst` could find both
+        # the inbox and the queues empty, and exit.
+        self._on_progress()
+        if batch.stored:  # A message that waited too long for a lock is missing, so the broker delivers it again.
             fetcher.stored.append(batch.stored)
         fetcher.fetched.popleft()
         fetcher.wake()
@@ -180,19 +182,19 @@ class Fetcher(Loop):
 
     part = "inbox"
 
-    def __init__(self, inbox: InboxConfig, on_change: Callable[[], None], *, burst: bool) -> None:
+    def __init__(self, inbox: InboxConfig, wake_inbox_loop: Callable[[], None], *, burst: bool) -> None:
         super().__init__()
         self.inbox = inbox
         self.fetched: deque[list[Incoming]] = deque()  # A batch stays here until it has been stored.
         self.stored: deque[list[Incoming]] = deque()
         self.contact = BrokerContact()
-        self.empty_at = float("-inf")  # when the last fetch that found nothing began
+        self.empty_at = float("-inf")  # It is the start of an empty fetch, because a message may arrive before its end.
         self.draining = False
-        self.is_unavailable = False  # whether the broker has failed so often that `--burst` no longer waits for it
+        self.is_unavailable = False  # `--burst` does not wait for such a broker, and exits with 1.
         self._known = KnownInbox(identity="", is_new=False)  # Nothing is fetched until `identify()` replaces this.
-        self._unconfirmed: list[Incoming] = []  # the last batch whose acknowledgement failed
-        self._is_done = False
-        self._on_change = on_change
+        self._batch_to_acknowledge_again: list[Incoming] = []
+        self._has_acknowledged_last_batch = False
+        self._wake_inbox_loop = wake_inbox_loop
         self._burst = burst
         self._status_at = float("-inf")
         self._received_at = float("-inf")
@@ -200,13 +202,13 @@ class Fetcher(Loop):
     @property
     def drained(self) -> bool:
         """Return whether a shutdown has nothing to wait for. It does not wait for a broker that is unavailable."""
-        return self._is_done or (bool(self.contact.error) and not self.fetched)
+        return self._has_acknowledged_last_batch or (bool(self.contact.error) and not self.fetched)
 
     def identify(self, known: KnownInbox) -> None:
         """Start fetching for the database with this identity."""
         if known.identity != self._known.identity:
             self._known = known
-            self._status_at = float("-inf")
+            self._status_at = float("-inf")  # The next step then claims the subscription before it fetches.
             self.wake()
 
     def step(self) -> float:
@@ -214,9 +216,9 @@ class Fetcher(Loop):
         is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
         transport = get_transport(self.inbox.broker)
         self._acknowledge_stored(transport)
-        self._is_done = is_last
+        self._has_acknowledged_last_batch = is_last
         if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
-            return MAX_WAIT_SECONDS
+            return MAX_WAIT_SECONDS  # The InboxLoop wakes this thread when it has an identity or has stored a batch.
 
         status_is_due = time.monotonic() >= self._status_at + self._status_interval()
         if status_is_due:
@@ -236,17 +238,18 @@ class Fetcher(Loop):
             seconds = time.monotonic() - failing_since
             signals.broker_back.send_robust(type(self), inbox=self.inbox.alias, seconds=seconds)
         if messages or status_is_due:
-            self._on_change()
+            self._wake_inbox_loop()
         return 0.0
 
     def _acknowledge_stored(self, transport: Transport) -> None:
         while self.stored:
-            # If this and one retry fail, the broker delivers the messages again and they are recognised as duplicates.
+            # After a failure, `_check_subscription()` tries once more. If that fails too, the broker delivers the
+            # messages again, and they are recognised as duplicates.
             batch = self.stored.popleft()
             try:
                 transport.acknowledge(batch)
             except BrokerUnavailable:
-                self._unconfirmed = batch
+                self._batch_to_acknowledge_again = batch
                 raise
 
     def on_error(self, error: BaseException) -> float:
@@ -261,13 +264,14 @@ class Fetcher(Loop):
         self.is_unavailable |= self._failures >= FAILURES_UNTIL_BURST_ENDS
         if failing_since is None:
             signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
-            self._on_change()
+            self._wake_inbox_loop()
         return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
 
     def _fetch(self, transport: Transport) -> list[Incoming]:
         subscription = self.inbox.subscription
         # A busy broker needs longer than the short timeout to deliver a full batch of a backlog.
         has_backlog = self.contact.status is not None and (self.contact.status.pending or 0) >= BATCH_SIZE
+        # This thread also acknowledges, so a long wait would hold up the batches that are in progress.
         is_short = (self._burst or self.fetched or self.stored) and not has_backlog
         messages = transport.fetch(subscription, BATCH_SIZE, SHORT_FETCH_SECONDS if is_short else FETCH_SECONDS)
         # An empty fetch ends a burst, but a busy broker may only have missed the short timeout.
@@ -286,14 +290,15 @@ class Fetcher(Loop):
                 f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
             )
         broker_ids = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
+        # The broker once had these messages, so it has lost data if their sequences are gone or name other messages.
         if transport.recover(subscription, [broker_id for broker_id in broker_ids if broker_id]):
             # The broker has lost data. Forget its old ids and sequences, or the next check would report that again.
             self._known = known = KnownInbox(known.identity, known.is_new)
             self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
             signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
-            self._unconfirmed = []  # Their receipts may now name other messages.
-        batch = self._unconfirmed
-        self._unconfirmed = []
+            self._batch_to_acknowledge_again = []  # Their receipts may now name other messages.
+        batch = self._batch_to_acknowledge_again
+        self._batch_to_acknowledge_again = []
         if batch:
             transport.acknowledge(batch)
         self._read_status(transport, known)
@@ -316,7 +321,7 @@ class Fetcher(Loop):
         # The state may be saved before the first fetch ends. Without a contact, the inbox would still count as new.
         answered_at = self.contact.answered_at or self._status_at
         self.contact = self.contact._replace(status=status, answered_at=answered_at)
-        # Fetching resets this number, so report it now.
+        # Fetching resets this number, so report it now. If the previous status had it too, the loss is already reported.
         if status.dropped_unread and not (previous_status and previous_status.dropped_unread):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
 
@@ -324,6 +329,7 @@ class Fetcher(Loop):
         """Return how old the status may be. A message that comes and goes between two readings counts as dropped."""
         if (status := self.contact.status) is None:
             return 0.0
+        # A size limit can delete messages at any moment, and an age limit once `max_age` has passed.
         is_busy = self._received_at > self._status_at or status.pending or status.unacknowledged
         has_size_limit = status.discards_old and (status.max_messages or status.max_bytes)
         seconds = BUSY_STATUS_SECONDS if is_busy or has_size_limit else IDLE_STATUS_SECONDS

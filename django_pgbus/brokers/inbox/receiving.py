@@ -144,6 +144,7 @@ def _store_or_split(inbox: str, items: Sequence[_InboxItem], batch: ReceivedBatc
         elif isinstance(verdict := items[0].verdict, RefusedMessage):
             raise  # Not even a dead letter can be stored, so the fault is not the message's.
         else:
+            # The message is at fault, and becomes a dead letter. Only a task declares whether its data is sensitive.
             has_secrets = not isinstance(verdict, JobToEnqueue) or verdict.has_secrets
             refusal = items[0]._replace(verdict=RefusedMessage(reason_for(error), has_secrets))
             retries = [[refusal]]

@@ -40,7 +40,7 @@ class KnownInbox(NamedTuple):
     """This database's identity for an inbox, and what its workers last recorded of the broker's status."""
 
     identity: str
-    is_new: bool  # It has yet to reach the broker.
+    is_new: bool  # No worker has reached the broker yet, so all that it has already deleted counts as dropped.
     last_broker_id: str = ""
     read_sequence: int = 0
     last_fetched: str = ""

@@ -77,6 +77,8 @@ async def send(connection: NatsConnection, messages: Sequence[Outgoing]) -> list
         await stream_info(connection)  # This creates a missing stream.
     client = connection.client
     rejections = [rejection(message, client.max_payload) for message in messages]
+    # A rejection is permanent, and an old connection's size limit may have been raised since. After StaleLimit, the
+    # transport reconnects and repeats the send.
     if not connection.is_new and any(
         result and _is_valid_at_any_size(message) for message, result in zip(messages, rejections, strict=True)
     ):
@@ -247,9 +249,11 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
     if subscription is None:
         return stream_status
     consumer = await consumer_info(connection, subscription)
-    # The server's own floor does not pass messages with other subjects until a later message is acknowledged.
+    # The server's own floor does not pass messages with other subjects until a later message is acknowledged. If nothing
+    # waits for an acknowledgement, `delivered` is therefore the better floor.
     floor = consumer["ack_floor" if consumer["num_ack_pending"] else "delivered"]["stream_seq"]
     # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
+    # With nothing pending, the whole stream therefore counts as read.
     delivered = consumer["delivered"]["stream_seq"]
     is_ahead = delivered > stream_status.last_sequence
     if is_ahead:  # The stream may have grown since it was read.
@@ -358,8 +362,9 @@ def _parse_broker_ids(broker_ids: Sequence[str], stream_name: str) -> set[_SeenM
 
 
 async def _is_replaced(connection: NatsConnection, stream: dict[str, Any], message: _SeenMessage) -> bool:
-    if not message.sequence:
+    if not message.sequence:  # The stream was empty then, so only a later time of creation shows a loss.
         return nanoseconds(stream["created"]) > message.stored_at + CREATED_TOLERANCE
+    # A message that is deleted or may not be read proves no loss.
     return await _stored_at(connection, message.sequence) not in {None, message.stored_at}
 
 
@@ -504,6 +509,7 @@ async def save_consumer(connection: NatsConnection, options: dict[str, Any]) -> 
     except Refused as error:
         option = LIMITED_OPTIONS.get(error.code)
         limit = re.search(r"limit of (\d+)", error.reason)
+        # If the option already has the limit's value, another try would be refused again, endlessly.
         if option is None or limit is None or options.get(option) == int(limit[1]):
             raise
         return await save_consumer(connection, options | {option: int(limit[1])})

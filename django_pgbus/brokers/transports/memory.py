@@ -72,7 +72,7 @@ class MemoryTransport(Transport):
             self._last_sequence = 0
             self._stored_at_by_id: dict[str, float] = {}
             self._positions: dict[str, _ReadPosition] = {}
-            self._instance = uuid.uuid4().hex
+            self._instance = uuid.uuid4().hex  # The sequences start again, but a `broker_id` must not be reused.
             self._test: tuple[Any, Any] | None = None  # the connection and atomic block of the TestCase that uses it
 
     @property

@@ -162,7 +162,9 @@ class _LoopThread:
             # This server may be cut off from the rest of its cluster, so the next call tries another.
             if self._connection is connection:
                 self._connection = None
-            if isinstance(error, StaleLimit):
+            if isinstance(
+                error, StaleLimit
+            ):  # Repeat the send on a new connection, which learns the current size limit.
                 return await self.call(operation)
             if not isinstance(error, TimeoutError):
                 return BrokerUnavailable(describe(error))

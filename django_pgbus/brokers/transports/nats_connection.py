@@ -104,7 +104,7 @@ class NatsConnection:
         self.config = config
         self.client: Client = _TolerantClient()
         self._parser = self.client._ps = _CountingParser(self.client)
-        self.calls = 0  # the transport's calls that are using this connection
+        self.calls = 0  # The transport closes an abandoned connection only when this has returned to 0.
         self.is_new = True  # No call has finished yet, so the server's size limit is current.
         self.prepared = Prepared()
         self.fetch_bytes = FIRST_FETCH_BYTES  # adapted to the speed of the link
@@ -203,6 +203,7 @@ class NatsConnection:
             if count_replies() != last_count:
                 last_count = count_replies()
                 heard_at = time.monotonic()
+            # Some servers send no final status if a pull request expires after they have begun to deliver.
             elif (last_count and has_expired) or time.monotonic() - heard_at >= self.config.timeout:
                 await self._round_trip(done)  # A large reply may still be in transit.
                 if count_replies() == last_count and not await _ends(done, 0):
