@@ -70,7 +70,7 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
         return None
     invocation = Invocation(replace(run.delivery, attempts=failures), runnable, time.monotonic())
     # The backoff function gets the job's TaskResult, which is built from a copy of the delivery.
-    runnable.open(invocation, "")  # This decodes the arguments. The copy needs no worker's name.
+    runnable.open(invocation, worker="")  # This decodes the arguments. The copy needs no worker's name.
     subject = runnable.result_or_event_of(invocation)
     return backoff.delay(
         runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=invocation.scrub

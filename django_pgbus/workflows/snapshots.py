@@ -45,6 +45,12 @@ TAG: Final = "$"
 MAX_DEPTH: Final = 12
 MAX_NODES: Final = 5000
 
+# Estimates of how much JSON each of these takes, apart from its own text.
+_LITERAL_BYTES: Final = 6
+_SCALAR_BYTES: Final = 8
+_CLASS_BYTES: Final = 60
+_UNSTORED_BYTES: Final = 80
+
 _SCALARS: Final = (type(None), bool, int, float, str, UUID, Decimal, date, datetime, time, timedelta)
 # The built-in classes whose state can be read and restored. A subclass comes before its base.
 _BASES: Final = (OrderedDict, dict, list, tuple, set, frozenset, str, int, float, SimpleNamespace, object)
@@ -127,7 +133,7 @@ class Snapshot:
     """Converts the values of one error to nodes, until `size` bytes or `MAX_NODES` values are used up."""
 
     def __init__(self, size: int) -> None:
-        self._bytes_left = size  # The costs that are subtracted from it are estimates of the JSON's length.
+        self._bytes_left = size
         self._nodes_left = MAX_NODES
         self._ancestors: list[object] = []  # the values that contain the current one, outermost first
 
@@ -135,7 +141,7 @@ class Snapshot:
         """Return the node for a value. `name` is the attribute, key or header under which it was found."""
         kind = type(value)
         if value is None or kind is bool:
-            self._bytes_left -= 6
+            self._bytes_left -= _LITERAL_BYTES
             return value
         if isinstance(name, bytes):
             name = name.decode("latin-1")
@@ -204,7 +210,7 @@ class Snapshot:
         return node if resolve_class(class_path(kind)) is kind else {**node, "local": True}
 
     def _scalar(self, value: Any) -> Any:
-        size = 8 + _encoded_length(value)
+        size = _SCALAR_BYTES + _encoded_length(value)
         if size > self._bytes_left:
             return self._unstored(value, "the error is too large")
         self._bytes_left -= size
@@ -290,13 +296,13 @@ class Snapshot:
     def _unstored(self, value: Any, reason: str) -> dict[str, Any]:
         kind = value.__class__ if type(value) is Unstored else type(value)
         is_truthy = _is_always_truthy(kind)
-        self._bytes_left -= 80
+        self._bytes_left -= _UNSTORED_BYTES
         return {TAG: "unstored", "classes": self.classes(kind), "reason": reason, "true": is_truthy}
 
     def classes(self, kind: type) -> list[str]:
         """Return the paths of a class and its bases."""
         paths = [class_path(base) for base in kind.__mro__[:-1] or [kind]]
-        self._bytes_left -= 60 + sum(map(len, paths))
+        self._bytes_left -= _CLASS_BYTES + sum(map(len, paths))
         return paths
 
     @contextlib.contextmanager
