@@ -131,7 +131,7 @@ def a_handover(*, busy=0, buffered=0):
     """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
     group.threads = SimpleNamespace(jobs_taken=0, busy=busy, buffered=buffered, jobs_without_thread=buffered)
-    group._measured, group._average_seconds = True, 0.01
+    group._measured, group._average_run_seconds = True, 0.01
     group.set_levels({Level("default", 0): False})
     group.put = mock.Mock()
     held = HeldDeliveries()

@@ -55,7 +55,7 @@ def group(clock: Clock) -> Any:
     (declared,) = a_plan("default").queue_groups
     group: Any = QueueGroup(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
     group.threads = Stuck()
-    group._measured, group._average_seconds = True, 0.001
+    group._measured, group._average_run_seconds = True, 0.001
     return group
 
 

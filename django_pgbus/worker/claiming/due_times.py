@@ -24,35 +24,37 @@ class DueTimes:
     """The time at which each queue's next delayed job is due, as far as this process knows."""
 
     def __init__(self) -> None:
-        self._due_at: dict[str, float] = {}  # by queue
+        self._due_at_by_queue: dict[str, float] = {}
         self.soonest = float("inf")
         self._queues_to_read: set[str] = set()
         self.read_at = float("inf")  # The consumer wakes at this time, so that `take_due()` reads those queues.
-        self._unannounced_until: dict[str, float] = {}  # by queue; the first poll after that time removes the entry
+        self._unannounced_until_by_queue: dict[str, float] = {}  # The first poll after that time removes the entry.
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job of this queue is due in `seconds`, unless an earlier one is known."""
         due_at = time.monotonic() + seconds
-        self._due_at[queue] = min(due_at, self._due_at.get(queue, due_at))
+        self._due_at_by_queue[queue] = min(due_at, self._due_at_by_queue.get(queue, due_at))
         self.soonest = min(due_at, self.soonest)
 
     def replace(self, due_in: dict[str, float]) -> None:
         """Replace all due times with the result of a poll: {queue: seconds until its next delayed job is due}."""
         now = time.monotonic()
-        self._due_at = {queue: now + seconds for queue, seconds in due_in.items()}
-        self.soonest = min(self._due_at.values(), default=float("inf"))
+        self._due_at_by_queue = {queue: now + seconds for queue, seconds in due_in.items()}
+        self.soonest = min(self._due_at_by_queue.values(), default=float("inf"))
 
         # Once its time has passed, a queue stops being unannounced, because the other processes have polled too.
-        self._unannounced_until = {queue: until for queue, until in self._unannounced_until.items() if until > now}
+        self._unannounced_until_by_queue = {
+            queue: until for queue, until in self._unannounced_until_by_queue.items() if until > now
+        }
 
     def mark_unannounced(self, queue: str, seconds: float) -> None:
         """Record that other processes may not know of a queue's due jobs, until the first poll after `seconds`."""
         until = time.monotonic() + seconds
-        self._unannounced_until[queue] = max(until, self._unannounced_until.get(queue, 0.0))
+        self._unannounced_until_by_queue[queue] = max(until, self._unannounced_until_by_queue.get(queue, 0.0))
 
     def is_unannounced(self, queue: str) -> bool:
         """Return whether this process must move a queue's due jobs at once, because other processes may not know of them."""
-        return queue in self._unannounced_until
+        return queue in self._unannounced_until_by_queue
 
     def schedule_read(self, queues: Iterable[str], seconds: float) -> None:
         """Have `take_due()` read these queues' next due times from the database, in `seconds` at the latest."""
@@ -77,8 +79,8 @@ class DueTimes:
         if now < self.soonest:
             return {}
 
-        due_at_by_queue = {queue: due_at for queue, due_at in self._due_at.items() if due_at <= now}
+        due_at_by_queue = {queue: due_at for queue, due_at in self._due_at_by_queue.items() if due_at <= now}
         for queue in due_at_by_queue:
-            del self._due_at[queue]
-        self.soonest = min(self._due_at.values(), default=float("inf"))
+            del self._due_at_by_queue[queue]
+        self.soonest = min(self._due_at_by_queue.values(), default=float("inf"))
         return due_at_by_queue

@@ -26,8 +26,8 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # How long the worker keeps claiming after a busy notification: a little longer than the producer stays silent.
 FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
-FAST_POLL_PAUSE_SECONDS: Final = 0.002  # the pause after a claim that found nothing
-# The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
+PAUSE_AFTER_EMPTY_CLAIM_SECONDS: Final = 0.002
+# A producer that enqueues in a loop has committed its next job by the end of this pause.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
 # The longest pause between claims while all queue groups are running jobs. Under steady traffic the fast-poll window
 # never ends, and with shorter pauses most claims would find nothing.
@@ -155,7 +155,7 @@ class FastPoll:
     @property
     def has_long_running_jobs(self) -> bool:
         """Return whether all queue groups have been running jobs for longer than the pause after an empty claim."""
-        return self._running_seconds > FAST_POLL_PAUSE_SECONDS
+        return self._running_seconds > PAUSE_AFTER_EMPTY_CLAIM_SECONDS
 
     def pause(self, processes_ahead: int) -> float:
         """
@@ -175,7 +175,7 @@ class FastPoll:
 
         if self._round_found_jobs:  # The producer may be enqueueing in a loop, so expect its next job very soon.
             return PAUSE_AFTER_CLAIM_SECONDS
-        return FAST_POLL_PAUSE_SECONDS
+        return PAUSE_AFTER_EMPTY_CLAIM_SECONDS
 
 
 def _is_running_jobs(group: QueueGroup) -> bool:

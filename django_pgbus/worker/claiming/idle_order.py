@@ -22,8 +22,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 
-MAX_PEERS: Final = 1000  # the most processes whose announcements are kept; a heartbeat lists no more either
-MAX_CACHED_QUEUES: Final = 10_000  # the most queues for which the processes ahead are cached
+MAX_PEERS: Final = 1000  # A heartbeat lists no more than this either.
+MAX_CACHED_QUEUES: Final = 10_000
 
 
 class Peer(NamedTuple):
@@ -62,12 +62,12 @@ class IdleOrder:
         self._own_groups = own_groups
         self._find_peers = find_peers
 
-        self._peers: dict[str, Peer] = {}  # by id, including this process
+        self._processes_by_id: dict[str, Peer] = {}
         self.queue_peers: set[str] = set()
         # {process id: the numbers of its idle groups}, from the last in the order to the first.
         self._announcements: dict[str, list[int]] = {}
         self._going_last: set[str] = set()
-        self.announced_idle: list[int] = []  # group numbers, as this process last sent them
+        self.announced_idle_numbers: list[int] = []
 
         # `processes_ahead(queue)` caches its results. Every method that changes a field above must clear the cache.
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
@@ -75,15 +75,15 @@ class IdleOrder:
     def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
         """Replace the list of live processes. Each row is [id, supervisor, the text of `--queues`]."""
         peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
-        if peers == self._peers:
+        if peers == self._processes_by_id:
             return
 
         # Drop only the processes that were listed before. A new one can announce itself before a heartbeat lists it.
-        for id in self._peers.keys() - peers.keys():
+        for id in self._processes_by_id.keys() - peers.keys():
             self._announcements.pop(id, None)
         self._going_last &= self._announcements.keys()
 
-        self._peers = peers
+        self._processes_by_id = peers
         self.queue_peers = {id for id, peer in peers.items() if id != self._own_id and self._shares_queue_with(peer)}
         self.processes_ahead.cache_clear()
 
@@ -92,7 +92,7 @@ class IdleOrder:
 
     def put(self, id: str, idle_group_numbers: list[int], *, goes_last: bool) -> None:
         """Store a process's announcement of its idle groups. It becomes the first to act, or the last if `goes_last`."""
-        if id not in self._announcements and id not in self._peers:
+        if id not in self._announcements and id not in self._processes_by_id:
             self._find_peers()  # The process is new, so its queues are not known yet.
 
         # The dict runs from the last in the order to the first. Remove the old entry, or it would keep its place.
@@ -117,7 +117,7 @@ class IdleOrder:
 
     def set_announced_idle(self, idle_group_numbers: list[int]) -> None:
         """Store the groups that this process announces as idle, before PostgreSQL delivers that announcement."""
-        self.announced_idle = idle_group_numbers
+        self.announced_idle_numbers = idle_group_numbers
         self.processes_ahead.cache_clear()
 
     def clear(self) -> None:
@@ -140,11 +140,11 @@ class IdleOrder:
 
     def serves_all_own_queues(self, id: str) -> bool:
         """Return whether another process could claim from any queue in which this one may have a backlog."""
-        return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), queue=None)
+        return id in self.queue_peers and self._any_serves(list(self._processes_by_id[id].groups), queue=None)
 
     def peers_serving(self, queue: str) -> set[str]:
         """Return the other processes that serve `queue`, which must be one of this process's queues."""
-        return {id for id in self.queue_peers if any(spec.serves(queue) for spec in self._peers[id].groups)}
+        return {id for id in self.queue_peers if any(spec.serves(queue) for spec in self._processes_by_id[id].groups)}
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """
@@ -161,7 +161,7 @@ class IdleOrder:
                 # A process receives its own announcements after a delay. Count a group as idle only if both the last one
                 # sent and the last one received say so.
                 idle_groups = [
-                    self._own_groups[number] for number in self.announced_idle if number in idle_group_numbers
+                    self._own_groups[number] for number in self.announced_idle_numbers if number in idle_group_numbers
                 ]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
@@ -169,7 +169,7 @@ class IdleOrder:
                 # A process whose last job has failed is never ahead of a healthy one, even if that one is busy.
                 if id in self._going_last and self._own_id not in self._going_last:
                     continue
-                peer_groups = self._peers[id].groups
+                peer_groups = self._processes_by_id[id].groups
                 idle_groups = [spec for number, spec in enumerate(peer_groups) if number in idle_group_numbers]
                 if self._any_serves(idle_groups, queue):
                     ahead.append(id)
@@ -192,8 +192,8 @@ class IdleOrder:
 
         They may then all have died together, so `turns.py` waits only briefly for them.
         """
-        supervisors_ahead = {self._peers[id].supervisor for id in self.processes_ahead(queue)}
-        this_process = self._peers.get(self._own_id)
+        supervisors_ahead = {self._processes_by_id[id].supervisor for id in self.processes_ahead(queue)}
+        this_process = self._processes_by_id.get(self._own_id)
         if this_process is None:  # No heartbeat has listed it yet, so its supervisor is not known here.
             return False
         return len(supervisors_ahead) == 1 and this_process.supervisor not in supervisors_ahead

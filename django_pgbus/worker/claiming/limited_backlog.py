@@ -32,14 +32,14 @@ class LimitedBacklog:
     """Remembers the queue of the last claimed job that had waited behind a limit."""
 
     def __init__(self) -> None:
-        self._queue: str | None = None  # None if no backlog is known
+        self._backlogged_queue: str | None = None
         self._claimed_at = 0.0
 
     def on_claimed(self, deliveries: list[Delivery], now: float) -> None:
         """Record a backlog if one of these newly claimed jobs has waited behind a limit."""
         for job in deliveries:
             if _has_waited_behind_limit(job):
-                self._queue = job.queue
+                self._backlogged_queue = job.queue
                 self._claimed_at = now
                 return
 
@@ -47,8 +47,8 @@ class LimitedBacklog:
         """Return the queue that has a backlog behind a limit, or None if no recent claim has shown one."""
         # Believe in the backlog for as long as a failing process would leave it to others without seeing them work.
         is_recent = now < self._claimed_at + stepping_back.AWAIT_OTHERS_SECONDS
-        return self._queue if is_recent else None
+        return self._backlogged_queue if is_recent else None
 
     def forget(self) -> None:
         """Assume that there is no backlog, until another job that has waited behind a limit is claimed."""
-        self._queue = None
+        self._backlogged_queue = None

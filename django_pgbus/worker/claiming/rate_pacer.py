@@ -27,9 +27,9 @@ from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.queues.message import Level
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-CAPACITY_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
+CAPACITY_CHECK_INTERVAL_SECONDS: Final = 0.01
 CLAIMABLE_NOW: Final = 0  # what `Backlog.next_due()` returns in place of a time if a job can be claimed at once
-PREPARE_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
+PREPARE_BEFORE_CLAIMABLE_SECONDS: Final = 1.5
 
 
 class RatePacer:
@@ -59,7 +59,7 @@ class RatePacer:
 
         for group, backlog in self._backlogs.items():
             # Such a group limits its prefetching, so that ordinary jobs do not delay the rate-limited one.
-            group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
+            group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_BEFORE_CLAIMABLE_SECONDS
 
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
         expects_start = bool(self.paced.purses) or any(group.expects_rate_limited_job for group in self._backlogs)
@@ -81,7 +81,7 @@ class RatePacer:
         """Return the monotonic time at which the consumer must next read or claim rate-limited jobs."""
         claim_at = self.next_claim_at()
         if claim_at == CLAIMABLE_NOW:  # A job could start now, and only waits for capacity.
-            claim_at = now + CAPACITY_CHECK_SECONDS
+            claim_at = now + CAPACITY_CHECK_INTERVAL_SECONDS
         return min(self.scanner.next_due(), claim_at)
 
     def needs_thread(self, group: QueueGroup) -> bool:

@@ -19,7 +19,7 @@ from django_pgbus.postgres import idle_transactions
 # If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
 # process was suspended.
 STALLED_AFTER_SECONDS: Final = 1.0
-MIN_WAIT_SECONDS: Final = 0.05  # between steps, so that a deadline in the past does not make the loop spin
+MIN_STEP_INTERVAL_SECONDS: Final = 0.05  # A deadline in the past must not make the loop spin.
 
 
 class DeadlineLoop(Loop):
@@ -57,5 +57,5 @@ class DeadlineLoop(Loop):
             self._on_stuck()
 
         next_due_at = min(self._watch.next_deadline(), self._next_check_at)
-        self._next_step_at = max(now + MIN_WAIT_SECONDS, next_due_at)
-        return max(MIN_WAIT_SECONDS, self._next_step_at - time.monotonic())
+        self._next_step_at = max(now + MIN_STEP_INTERVAL_SECONDS, next_due_at)
+        return max(MIN_STEP_INTERVAL_SECONDS, self._next_step_at - time.monotonic())

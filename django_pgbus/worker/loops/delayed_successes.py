@@ -51,7 +51,7 @@ class DelayedSuccesses:
         self._failing_since = math.inf
         self._failed_writes = 0
 
-        self._retry_at = 0.0  # the end of the backoff
+        self._backoff_until = 0.0
         self._yield_until = 0.0  # the end of the longer pause that leaves the completer to other outcomes
         self.general_failures = 0  # consecutive failures without a sign that other successes can be stored
 
@@ -71,7 +71,9 @@ class DelayedSuccesses:
         # If writes keep failing, the worker's status shows it, and the backoff grows.
         self._failing_since = min(self._failing_since, tried_at)
         self._failed_writes += 1
-        self._retry_at = now + backoff(self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
+        self._backoff_until = now + backoff(
+            self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS
+        )
 
         # If other successes get through, only this job is affected. Its retries must not keep the completer from them, so
         # pause for a multiple of the time that this write has wasted.
@@ -102,7 +104,7 @@ class DelayedSuccesses:
         # released, so its retry must not yield.
         next_job = next(iter(self._waiting))
         may_yield = not is_urgent and not is_overdue(next_job.confirmed_at, next_job.lease)
-        due_at = max(self._retry_at, self._yield_until) if may_yield else self._retry_at
+        due_at = max(self._backoff_until, self._yield_until) if may_yield else self._backoff_until
 
         # Have the caller ask again during a long pause, because `may_yield` can change.
         seconds_left = max(due_at - time.monotonic(), 0.0)

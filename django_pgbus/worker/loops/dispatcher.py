@@ -25,7 +25,7 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops.sweeps import SWEEPS
 
 ELECTION_CHECK_SECONDS: Final = 5.0
-BATCH_PAUSE_SECONDS: Final = 0.1  # before the next batch of a sweep that has more rows to process
+PAUSE_BETWEEN_BATCHES_SECONDS: Final = 0.1
 
 
 class Dispatcher(ConnectedLoop):
@@ -75,7 +75,7 @@ class Dispatcher(ConnectedLoop):
                 return 0.0  # The loop ends, or its next `step()` closes the connection.
             has_more_rows = self._run_sweep(sweep, is_needed=sweep.needs not in unused_features)
             if has_more_rows:
-                self._due_at[sweep.name] = time.monotonic() + BATCH_PAUSE_SECONDS
+                self._due_at[sweep.name] = time.monotonic() + PAUSE_BETWEEN_BATCHES_SECONDS
             else:
                 self._due_at[sweep.name] = self._next_run_at(sweep)
                 self._never_finished.discard(sweep.name)

@@ -20,7 +20,7 @@ from django_pgbus.plugins.loops import Loop
 from django_pgbus.postgres.listen import Listener as Session
 
 SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # between test notifications that the listener sends to itself
-MAX_WAIT_SECONDS: Final = 3600.0  # the longest single wait for notifications
+MAX_NOTIFICATION_WAIT_SECONDS: Final = 3600.0
 
 
 class ListenLoop(Loop):
@@ -65,7 +65,7 @@ class ListenLoop(Loop):
             # only when step() returns, and the wait would delay that until the next notification.
             return 0.0
 
-        timeout = min(MAX_WAIT_SECONDS, self._next_test_at - time.monotonic())
+        timeout = min(MAX_NOTIFICATION_WAIT_SECONDS, self._next_test_at - time.monotonic())
         notifications = self._session.wait(timeout, self._stop_receiver.fileno())
         self._deliver(notifications)
         return 0.0
