@@ -24,8 +24,8 @@ from django_pgbus.tasks.policy import MAX_BACKOFF_SECONDS, Backoff
 TRY_LATER_SECONDS: Final = (1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
 # The shortest wait after TryLater, so that `delay=0` does not call a failing service in a tight loop.
 MIN_TRY_LATER_SECONDS: Final = 0.05
-# How often the default delay is doubled at most. Without a limit, the power would overflow after very many failures.
-MAX_DOUBLINGS: Final = 64
+# Without a limit, the power would overflow after very many failures.
+MAX_DELAY_DOUBLINGS: Final = 64
 
 
 def delay(
@@ -44,7 +44,7 @@ def delay(
     result_or_event: the TaskResult, Event or Entry to pass to that function. It is None if the payload is invalid.
     path, scrub: the name of the task or handler, and the function that masks the job's secrets, for `backoff_broken`.
     """
-    if isinstance(exception, GiveUp):  # The job has ruled out a retry itself.
+    if isinstance(exception, GiveUp):
         return None
     if backoff is None or result_or_event is None:
         return default_delay(failures)
@@ -62,7 +62,7 @@ def delay(
 def default_delay(failures: int) -> float:
     """Return the wait for a job that has no usable backoff function. The first failure waits about BACKOFF_BASE."""
     settings = get_settings()
-    doublings = min(max(failures - 1, 0), MAX_DOUBLINGS)
+    doublings = min(max(failures - 1, 0), MAX_DELAY_DOUBLINGS)
     wait = min(settings.BACKOFF_BASE * 2.0**doublings, settings.BACKOFF_CAP)
     return wait * random.uniform(1 - settings.BACKOFF_JITTER, 1 + settings.BACKOFF_JITTER)  # noqa: S311
 

@@ -362,7 +362,7 @@ def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
 # --- Replace the outcome of a finished run when it cannot be stored, so that the job's work is not repeated -
 
 NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
-MAX_DATABASE_MESSAGE_CHARACTERS: Final = 300  # how much of the database's refusal a stored error quotes
+MAX_QUOTED_REFUSAL_CHARACTERS: Final = 300
 
 
 def is_rejected_data(error: BaseException) -> bool:
@@ -430,7 +430,7 @@ def _database_message(error: BaseException) -> str:
     primary_message = getattr(diagnostics, "message_primary", None)
     if not primary_message:  # The error has not come from the server.
         return path_of(error)
-    return f"{sqlstate(error)}: {primary_message[:MAX_DATABASE_MESSAGE_CHARACTERS]}"
+    return f"{sqlstate(error)}: {primary_message[:MAX_QUOTED_REFUSAL_CHARACTERS]}"
 
 
 def _escaped_to_ascii(text: str) -> str:

@@ -29,9 +29,9 @@ from django_pgbus import internals
 from django_pgbus.queues.run_state import LOCAL, RunState
 
 MARKER_VARIABLE: Final = "PGBUS_RUN"
-GRACE_SECONDS: Final = 2.0  # how long to wait after SIGTERM before sending SIGKILL
-KILL_WAIT_SECONDS: Final = 3.0  # how long to wait for the exit after SIGKILL; uninterruptible I/O can take longer
-POLL_SECONDS: Final = 0.02  # how often `end()` checks which processes are left
+SIGTERM_TO_SIGKILL_SECONDS: Final = 2.0
+WAIT_AFTER_SIGKILL_SECONDS: Final = 3.0  # Uninterruptible I/O can take longer.
+EXIT_POLL_SECONDS: Final = 0.02
 # A process that started this much later than recorded is a different one with a reused pid.
 START_TOLERANCE_SECONDS: Final = 1.0
 PROC: Final = Path("/proc")
@@ -39,9 +39,9 @@ PROC: Final = Path("/proc")
 # Indexes into the fields of /proc/PID/stat that follow the command's name; see proc(5).
 _STATE_FIELD: Final = 0
 _PARENT_PID_FIELD: Final = 1
-_START_TICKS_FIELD: Final = 19  # clock ticks between the system's boot and the start of the process
+_START_TICKS_SINCE_BOOT_FIELD: Final = 19
 _EXITED_STATES: Final = frozenset({b"Z", b"X"})  # zombie and dead
-_ZOMBIE_STATE: Final = "Z"  # as `ps` shows it
+_PS_ZOMBIE_STATE: Final = "Z"
 
 
 class Programs(RunState):
@@ -135,8 +135,8 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
     targets = {pid for pid, seen_at in recorded.items() if pid in table and _is_same_process(table[pid], seen_at)}
     targets -= _shared_servers()  # A job may have started multiprocessing's helper processes, but all jobs use them.
 
-    kill_at = time.monotonic() + GRACE_SECONDS
-    give_up_at = kill_at + KILL_WAIT_SECONDS
+    kill_at = time.monotonic() + SIGTERM_TO_SIGKILL_SECONDS
+    give_up_at = kill_at + WAIT_AFTER_SIGKILL_SECONDS
     signalled_pids: set[int] = set()
     while True:
         # Search again in each round, because a process may start others while it shuts down.
@@ -153,7 +153,7 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
             _send_signal(targets - signalled_pids, signal.SIGTERM)
         signalled_pids |= targets
 
-        time.sleep(POLL_SECONDS)
+        time.sleep(EXIT_POLL_SECONDS)
         table = _process_table()
 
 
@@ -225,7 +225,7 @@ def _read_process(pid: int) -> ProcessInfo | None:
         return None
 
     # /proc counts from the system's boot, which is not the monotonic clock. Convert the start time by way of the age.
-    started_after_boot = int(fields[_START_TICKS_FIELD]) / os.sysconf("SC_CLK_TCK")
+    started_after_boot = int(fields[_START_TICKS_SINCE_BOOT_FIELD]) / os.sysconf("SC_CLK_TCK")
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - started_after_boot
     return ProcessInfo(parent_pid=int(fields[_PARENT_PID_FIELD]), started_at=time.monotonic() - age)
 
@@ -238,6 +238,6 @@ def _table_from_ps() -> dict[int, ProcessInfo]:
     table = {}
     for line in listing.stdout.splitlines():
         pid, parent_pid, state = line.split()
-        if not state.startswith(_ZOMBIE_STATE):
+        if not state.startswith(_PS_ZOMBIE_STATE):
             table[int(pid)] = ProcessInfo(parent_pid=int(parent_pid), started_at=None)
     return table

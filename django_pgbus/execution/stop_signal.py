@@ -31,7 +31,6 @@ ARRIVAL_SECONDS: Final = 0.5
 HANDLER_SECONDS: Final = 0.1
 # How long such a job then waits for a main thread that is starved, or that sleeps because another thread got the signal.
 MAIN_THREAD_SECONDS: Final = 2.0
-# How often the job's thread looks whether the signal has arrived, and whether the main thread has woken up.
 SIGNAL_POLL_SECONDS: Final = 0.01
 WAKEUP_POLL_SECONDS: Final = 0.002
 # `subprocess` reports a program that signal N has ended as -N. A shell reports it as this number plus N.

@@ -46,13 +46,13 @@ _OWN_THREADS_OF_CHILD: Final = 2
 
 class _Origin(NamedTuple):
     job: Delivery
-    in_daemon: bool = False  # The work is that of a daemon thread, or was handed on by one.
+    comes_from_daemon_thread: bool = False
 
 
 class Runner(NamedTuple):
     """Where a job's code is running, so that `sampling.py` can read its stack."""
 
-    thread: int  # the id of the job's thread or, for a coroutine, of its event loop's thread
+    thread_id: int  # For a coroutine, this is its event loop's thread.
     # Only a coroutine has these:
     task: asyncio.Task[Any] | None = None
     scope: scope.Scope | None = None  # lists the threads that run its calls
@@ -72,8 +72,7 @@ class PoolCall:
         self._submitted_at = time.monotonic()
         self._held_while_running = threading.Lock()
         self.has_raised = False
-        # The pool calls that have read this call's finished future, each with the monotonic time of its first read.
-        self.readers: dict[PoolCall | None, float] = {}
+        self.first_read_at_by_reader: dict[PoolCall | None, float] = {}  # None stands for code outside a pool call.
 
     def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Make the call in the executor's thread, and record whether it raises."""
@@ -101,7 +100,7 @@ class PoolCall:
         if not self.has_raised:
             return False
 
-        readers = self.readers.copy()  # Other threads may add more.
+        readers = self.first_read_at_by_reader.copy()  # Other threads may add more.
         if not readers:
             return True
 
@@ -134,9 +133,9 @@ _inherited_origin: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin"
 _running_jobs: Final[dict[Delivery, Runner]] = {}
 # The threads that each job has started, and the futures of its pool calls.
 _threads_and_futures: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}
-# The threads that existed when each job began. Only kept if `DISABLED_PATCHES` turns off the patch of `Thread.start()`.
+# This is only kept if `DISABLED_PATCHES` turns off the patch of `Thread.start()`.
 # `has_threads()` then takes every newer thread for one that the job may have started.
-_earlier_threads: Final[dict[Delivery, set[threading.Thread]]] = {}
+_threads_before_job: Final[dict[Delivery, set[threading.Thread]]] = {}
 # The failed pool calls whose errors a job has read with `Future.result()` or `exception()`, until its workflow takes them
 # with `take_read_errors()`. The inner key is the *parent*: the pool call that has submitted the failed one. One call per
 # parent is enough, because code that catches one error also moves past those of the parent's other calls.
@@ -166,7 +165,7 @@ def job_began(job: Delivery) -> None:
 
     # Without the patch of `Thread.start()`, `has_threads()` has to guess from the threads that appear during the job.
     if "threads" in get_settings().DISABLED_PATCHES:
-        _earlier_threads.setdefault(job, set(threading.enumerate()))
+        _threads_before_job.setdefault(job, set(threading.enumerate()))
 
 
 def runner_of(job: Delivery) -> Runner | None:
@@ -185,7 +184,7 @@ def job_ended(job: Delivery) -> None:
     _last_ended_identity.append(identity_of(job))
     _running_jobs.pop(job, None)
     _threads_and_futures.pop(job, None)
-    _earlier_threads.pop(job, None)
+    _threads_before_job.pop(job, None)
     _read_errors.pop(job, None)
 
 
@@ -212,7 +211,7 @@ def has_threads(job: Delivery) -> bool:
         # This is a child of the process pool. It tracks no threads, because all but its own must be the job's.
         return threading.active_count() > _OWN_THREADS_OF_CHILD
 
-    earlier_threads = _earlier_threads.get(job)
+    earlier_threads = _threads_before_job.get(job)
     if earlier_threads is not None:
         # `DISABLED_PATCHES` keeps us from seeing who starts a thread, so any that is newer than the job may be the job's.
         newer_threads = set(threading.enumerate()) - earlier_threads
@@ -259,7 +258,7 @@ def calling_job() -> Delivery | None:
         return None
 
     job = origin.job
-    if not origin.in_daemon or job in _running_jobs:
+    if not origin.comes_from_daemon_thread or job in _running_jobs:
         return job
 
     # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those has
@@ -282,7 +281,7 @@ def running_task_or_handler() -> Delivery | None:
         # A thread that a handler has started does not inherit `handler_job`, but it shares the handler's scope.
         run_scope = scope.of_async_job.get() or scope.thread_state.scope
         if run_scope is not None:
-            job = run_scope.handler
+            job = run_scope.handler_job
     return job if job in _running_jobs else None
 
 
@@ -410,7 +409,7 @@ def start_thread(
         # In a worker, `thread.daemon` is inherited from the worker's thread, and does not say what the job asked for.
         is_daemon = not getattr(thread, "pgbus_of_job", not thread.daemon)
         if is_daemon:  # `calling_job()` then lets the thread leave this job once another has started.
-            origin = origin._replace(in_daemon=True)
+            origin = origin._replace(comes_from_daemon_thread=True)
 
         # A pool's thread, or one that a module starts on import, gets no origin and so works for no job.
         serves_all_jobs = _this_thread.in_pool_code or is_importing()
@@ -526,7 +525,7 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
     finally:
         pool_call = getattr(future, "pgbus_call", None)  # `submit()` sets it for the calls of a job.
         if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
-            pool_call.readers.setdefault(current_pool_call(), time.monotonic())
+            pool_call.first_read_at_by_reader.setdefault(current_pool_call(), time.monotonic())
             if pool_call.has_raised:
                 # The job's code may act on the error, which its workflow must know.
                 _add_read_error(origin.job, pool_call)

@@ -69,7 +69,7 @@ def attach(invocation: Invocation, runnable: Runnable) -> None:
         # would keep the job's arguments in memory until the next garbage collection.
         invocation.runnable = _wrapped_async(runnable, layers, job_of(invocation), weakref.proxy(invocation))
     else:
-        invocation.layers = layers  # The executor then calls `run_inside()`.
+        invocation.layers = layers
 
 
 def job_of(invocation: Invocation) -> JobInfo:

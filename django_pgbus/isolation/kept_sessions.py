@@ -6,8 +6,8 @@ A *session* is psycopg's open connection to the server, which a Django *connecti
 `connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not when the
 job starts, because a job may run for minutes before its first query.
 
-No thread can reach a detached session except through `_kept`. Whichever thread pops it from there owns it, so the main
-thread can close expired sessions without a lock and without waking their threads.
+No thread can reach a detached session except through `_kept_by_connection`. Whichever thread pops it from there owns it, so
+the main thread can close expired sessions without a lock and without waking their threads.
 """
 
 from __future__ import annotations
@@ -39,30 +39,30 @@ class _KeptSession(NamedTuple):
     expires_at: float  # a monotonic time
 
 
-_kept: Final[dict[Any, _KeptSession]] = {}  # by Django connection
-# IDLE_CONNECTION_TIMEOUT, once for each running worker. Tests can run several workers in one process.
-_timeouts: Final[list[float]] = []
+_kept_by_connection: Final[dict[Any, _KeptSession]] = {}
+# Each running worker adds its IDLE_CONNECTION_TIMEOUT. Tests can run several workers in one process.
+_idle_timeouts_of_workers: Final[list[float]] = []
 
 
 def timeout() -> float:
     """Return the seconds for which an idle thread keeps its connections, or 0 if no worker is taking jobs."""
-    return min(_timeouts, default=0.0)
+    return min(_idle_timeouts_of_workers, default=0.0)
 
 
 @contextlib.contextmanager
 def keeping(seconds: float) -> Iterator[None]:
     """Keep sessions during the block, which must call `close_expired()` regularly. Close all of them when it ends."""
-    _timeouts.append(seconds)
+    _idle_timeouts_of_workers.append(seconds)
     try:
         yield
     finally:
-        _timeouts.remove(seconds)
+        _idle_timeouts_of_workers.remove(seconds)
         close_all()
 
 
 def close_all() -> None:
     """Any thread may call this. A session that a job is using is not kept, and so stays open."""
-    for connection in _kept.copy():
+    for connection in _kept_by_connection.copy():
         _close_kept_session(connection)
 
 
@@ -95,8 +95,8 @@ def keep(connection: Any) -> bool:
         return False
 
     connection.connection = None
-    _kept[connection] = _KeptSession(session, expires_at)
-    if not _timeouts:  # The worker has stopped meanwhile, and would not close this session.
+    _kept_by_connection[connection] = _KeptSession(session, expires_at)
+    if not _idle_timeouts_of_workers:  # The worker has stopped meanwhile, and would not close this session.
         _close_kept_session(connection)
     return True
 
@@ -153,7 +153,7 @@ def close_outdated() -> None:
 def close_expired() -> None:
     """Any thread may call this, and one must do so regularly inside `keeping()`."""
     now = time.monotonic()
-    for connection, kept in _kept.copy().items():
+    for connection, kept in _kept_by_connection.copy().items():
         if kept.expires_at <= now:
             _close_kept_session(connection)
 
@@ -198,7 +198,7 @@ def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
 
 def _reuse(connection: Any) -> bool:
     """Attach the connection's kept session if it has one that still works. Return whether it did."""
-    kept = _kept.pop(connection, None)
+    kept = _kept_by_connection.pop(connection, None)
     if kept is None:
         return False
 
@@ -228,14 +228,14 @@ def _reuse(connection: Any) -> bool:
 
 
 def _close_kept_session(connection: Any) -> None:
-    if (kept := _kept.pop(connection, None)) is not None:  # Another thread may have taken it first.
+    if (kept := _kept_by_connection.pop(connection, None)) is not None:  # Another thread may have taken it first.
         kept.session.close()
 
 
 def forget_after_fork() -> None:
     """Keep a forked process from using the sessions that it has inherited. psycopg does not close them from there."""
-    _timeouts.clear()
-    _kept.clear()
+    _idle_timeouts_of_workers.clear()
+    _kept_by_connection.clear()
 
 
 # --- Find out whether an idle database session still works --------------------------------------------------

@@ -29,7 +29,7 @@ class ThreadHealth:
         self._part = part
         self._start = start
         self._fatal_error: BaseException | None = None
-        self._first_start_error: tuple[float, Exception] | None = None  # with its monotonic time
+        self._first_start_time_and_error: tuple[float, Exception] | None = None  # The time is monotonic.
         self._show_refusal_until = 0.0  # a monotonic time
 
     def run(self, target: Callable[..., None], *args: Any) -> None:
@@ -53,21 +53,21 @@ class ThreadHealth:
 
         `is_needed` is False if the pool has other threads and so can go on. The failure then only shows in the status.
         """
-        self._show_refusal_until = time.monotonic() + shortages.SHOW_SECONDS
+        self._show_refusal_until = time.monotonic() + shortages.SHOW_IN_STATUS_SECONDS
 
         # Keep the first error in a row, because its time decides when the process gives up.
-        if is_needed and self._first_start_error is None:
-            self._first_start_error = time.monotonic(), error
+        if is_needed and self._first_start_time_and_error is None:
+            self._first_start_time_and_error = time.monotonic(), error
             self.on_trouble()
 
     def started(self) -> None:
         """Forget earlier failures to start, so that the worker is ready again."""
-        self._first_start_error = None
+        self._first_start_time_and_error = None
         self._show_refusal_until = 0.0
 
     def retry_start(self) -> None:
         """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
-        if self._first_start_error is not None:
+        if self._first_start_time_and_error is not None:
             with contextlib.suppress(Exception):  # `start` records its own failure.
                 self._start()
 
@@ -85,14 +85,14 @@ class ThreadHealth:
         """Return why the worker is not ready, or None. The health check is public, so this omits the error's message."""
         if self.is_dead:
             return f"the {self._part} failed"
-        return f"the {self._part} could not start" if self._first_start_error else None
+        return f"the {self._part} could not start" if self._first_start_time_and_error else None
 
     def reason_to_exit(self) -> str | None:
         """Return a text for the log once only a new process can help, or else None."""
         if self._fatal_error is not None:
             return f"the {self._part} failed with {self._fatal_error!r}"
 
-        start_error = self._first_start_error  # Read it once, because another thread may clear it.
+        start_error = self._first_start_time_and_error  # Read it once, because another thread may clear it.
         if start_error is not None:
             failing_since, error = start_error
             if time.monotonic() - failing_since >= START_PATIENCE_SECONDS:

@@ -166,7 +166,8 @@ def load(monkeypatch):
         mock.patch.dict(handlers, clear=True),
         mock.patch.dict(registry.task_modules),
         mock.patch.dict(registry.task_rules, rules, clear=True),
-        mock.patch.dict(runnable._loaded, clear=True),  # The example project has some of the same paths.
+        # The example project has some of the same paths.
+        mock.patch.dict(runnable._runnables_by_kind_and_path, clear=True),
         empty_registries(),
     ):
         yield load_module

@@ -57,8 +57,8 @@ def _short_waits(monkeypatch):
     monkeypatch.setattr(shortages, "RETRY_SECONDS", 0.02)
     monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 0.1)
     monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (0.1,))
-    monkeypatch.setattr(shortages.Demand, "anyone", 0.0)
-    monkeypatch.setattr(shortages.Demand, "worker", 0.0)
+    monkeypatch.setattr(shortages.Demand, "anyone_waits_until", 0.0)
+    monkeypatch.setattr(shortages.Demand, "background_thread_waits_until", 0.0)
 
 
 @pytest.fixture

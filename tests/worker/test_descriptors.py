@@ -30,8 +30,8 @@ from tests.support.waiting import until
 
 @pytest.fixture(autouse=True)
 def _nobody_waits(monkeypatch):
-    monkeypatch.setattr(shortages.Demand, "anyone", 0.0)
-    monkeypatch.setattr(shortages.Demand, "descriptors", 0.0)
+    monkeypatch.setattr(shortages.Demand, "anyone_waits_until", 0.0)
+    monkeypatch.setattr(shortages.Demand, "lacks_descriptors_until", 0.0)
 
 
 def refusal():

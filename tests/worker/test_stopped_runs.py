@@ -46,7 +46,7 @@ here = SimpleNamespace(folder=None)
 @pytest.fixture(autouse=True)
 def _folder(tmp_path, monkeypatch):
     here.folder = tmp_path
-    monkeypatch.setattr(programs, "GRACE_SECONDS", 0.1)
+    monkeypatch.setattr(programs, "SIGTERM_TO_SIGKILL_SECONDS", 0.1)
     yield
     for name in ("stopped", "other"):
         end(name)
