@@ -13,6 +13,8 @@ A stored value is a *node*: a plain value, a list or dict of nodes, or a dict wh
 
 An object or unstored value also has "true", which says that all instances of its class are truthy. Nodes are stored data:
 add new kinds, but never change one.
+
+`with Probing()` swallows an exception of its block, so the code after such a block is the fallback.
 """
 
 from __future__ import annotations
@@ -151,7 +153,7 @@ class Snapshot:
             name = ""  # These are the validation errors of a password field. In a MultiValueDict, they are its values.
         if is_secret or _SECRET.fullmatch(name) or (_CLIENT.fullmatch(name) and kind not in (*_SCALARS, dict, list)):
             return self._unstored(value, "it may hold a secret")
-        # An error can contain itself, as a ValidationError does in its `error_list`.
+        # An error can contain itself, directly or in a list, as a ValidationError does in its `error_list`.
         parent = next((ancestor for ancestor in reversed(self._ancestors) if type(ancestor) is not list), None)
         if issubclass(kind, BaseException) and value is parent:
             return {TAG: "self"}
@@ -173,7 +175,8 @@ class Snapshot:
             return {TAG: "enum", "classes": self.classes(kind), "name": value.name, "value": self.node(value.value)}
         if issubclass(kind, type):
             return {TAG: "class", "classes": self.classes(value)}
-        # A list may occur inside itself: a ValidationError shares its `error_list` with the error that contains it.
+        # Lists are exempt from the check for cycles. A ValidationError can share its `error_list` with the error that
+        # contains it, and both need the list. MAX_DEPTH still ends a true cycle.
         if len(self._ancestors) >= MAX_DEPTH or (
             kind is not list and any(value is ancestor for ancestor in self._ancestors)
         ):
@@ -189,7 +192,8 @@ class Snapshot:
             return self._unstored(value, "its type cannot be stored")
         if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes_left:
             return self._unstored(value, "the error is too large")
-        if is_request and base is tuple:  # Its items have no names by which to pick the method and the URL.
+        # An HTTP request carries credentials, so only its method and URL are stored. A tuple has no names to find them by.
+        if is_request and base is tuple:
             return self._unstored(value, "it may hold a secret")
         with self._inside(value):
             items = self._items(value, base)
@@ -254,7 +258,8 @@ class Snapshot:
         if isinstance(value, BaseExceptionGroup):  # `error()` stores these two separately.
             del attributes["exceptions"], attributes["message"]
         if isinstance(value, psycopg.Error) and (read := getattr(attributes.get("_info"), "error_field", None)):
-            # `diag` reads the server's reply, or this dict, which psycopg itself puts in its place when pickling.
+            # `_info` is the server's reply, a C object that cannot be stored. Replace it with a dict of its fields, as
+            # psycopg does when pickling, so that `error.diag` works on the rebuilt error.
             attributes["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
         # Scalars go first, so that a large object cannot use up their share of the limits.
         return {
@@ -340,7 +345,7 @@ def rebuild(node: Any, path: str, parent: object = None) -> Any:
         return [rebuild(element, f"{path}[{index}]", parent) for index, element in enumerate(node)]
     if not isinstance(node, dict):
         return node
-    if TAG not in node:
+    if TAG not in node:  # A "self" node is written only directly in an error or its lists, so a dict needs no `parent`.
         return {key: rebuild(element, f"{path}[{key!r}]") for key, element in node.items()}
     with Probing():
         match node[TAG]:

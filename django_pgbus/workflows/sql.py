@@ -109,7 +109,8 @@ NOTE_CANCELLATION = Statement(
     locks=("steps",),
 )
 
-# Deletes waiting and failed steps. A finished step keeps its value, and loses only what NOTE_CANCELLATION has written.
+# Deletes waiting and failed steps, such as a count of attempts that is over, or a cancellation that a replay cannot repeat.
+# A finished step must not run again, so it keeps its value and loses only what NOTE_CANCELLATION has written.
 FORGET = Statement(
     sql="""
     WITH finished AS (

@@ -3,7 +3,9 @@ Run a function as a step of a workflow, and store its value.
 
 A value is stored at once. An error is stored only if the workflow catches it and goes on, since a retry must otherwise call
 the function again. A step can also *halt* the run, which ends it even if the job's code catches the error, or *postpone* it,
-which halts it at its next step. `run.py` explains these states.
+which halts it at its next step. `run.halt()` always raises, and `run.check()` raises if the run must end. A database error
+inside `run.bookkeeping()` halts the run. The code gets the steps' values and errors in the same order in every run, and
+each one's place in that order is its *turn*. `@in_order` and `run.call()` wait for it.
 """
 
 from __future__ import annotations
@@ -127,7 +129,8 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
                 if inspect.iscoroutine(value):
                     coroutines.append(value)
                     if (call := current_call.get()) and call.cancelled is not None:
-                        # If the worker has stopped the job, astep() may be past its `finally`, which then missed this.
+                        # If the worker has stopped the job, astep() has not waited for this thread. Its `finally` may
+                        # then have run before the coroutine was in the list.
                         value.close()
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:
@@ -237,7 +240,8 @@ async def _await_complete_value(run: WorkflowRun, result: Awaitable[T]) -> T:
     task: Any = asyncio.current_task()
     requests_before = task.cancelling()
     value = await result
-    # asyncio sets `_must_cancel` while a request is not yet delivered. Without it, the step has seen the cancellation.
+    # A higher count means that the task was cancelled during the step. If `_must_cancel` is set, asyncio has yet to raise
+    # CancelledError, so the value is complete. Otherwise the step has caught that error.
     if task.cancelling() > requests_before and not getattr(task, "_must_cancel", False):
         run.check()  # This passes after a cancellation by the job's own code, so that value is kept.
     return value
@@ -253,7 +257,7 @@ def _return_or_raise(stored: Checkpoint) -> Any:
 
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
-    """Store the value of a step whose function has returned. Outlast an outage, or the function would run again."""
+    """Store a step's value. Keep trying while the database is down, because the next run would repeat the function."""
     # If storing fails for good, the attempt counts, because the retry repeats the function's effects.
     with run.bookkeeping(may_retry_uncounted=False):
         write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
@@ -261,6 +265,7 @@ def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
+    # The row is written after the code has got the error, so the row's own time cannot tell a replay when to raise it.
     turn = run.error_turns.get(name)
     try:
         text = run.encode(name, {**error_to_value(error), "turn": turn})
@@ -297,8 +302,10 @@ def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str =
     # A function that was told of the job's cancellation may have stopped early. A retry would replay its partial value.
     if run.delivery.cancel_seen:
         raise JobCancelled("The job was cancelled.")
+    # The same applies if the function has caught the job's timeout. That is raised in the job's own thread, so a step in
+    # another thread may still store its value.
     if run.delivery.thread == threading.get_ident() and (job_scope := scope.thread_state.scope) and job_scope.stopped:
-        run.check()  # The function has caught the job's timeout, so the same applies.
+        run.check()
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
@@ -343,8 +350,9 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
             if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
                 run.check()
                 continue
-            # A temporary error outside the function is no outcome of the step, so it halts the run. Other errors after
-            # the function, such as that of a deferred constraint, result from its writes.
+            # A temporary error of BEGIN, COMMIT or storing the step is not the function's fault, so the workflow must not
+            # catch it and go on. Raising it inside bookkeeping() halts the run. Any other error, such as that of a
+            # deferred constraint, is raised as the step's own.
             if not is_in_function and is_temporary(error):
                 with run.bookkeeping():
                     raise
@@ -360,7 +368,7 @@ def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
         stored = with_reconnects(partial(run.reload, name))
     except Error:
         run.halt(error)
-    if stored is not None:
+    if stored is not None:  # Replays will return the stored value, so this run must too, and only reports the error.
         report_error(f"commit of a step of {run.delivery.task}", masked(error, run.delivery))
         return True
     if is_connection_loss(error):

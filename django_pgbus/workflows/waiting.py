@@ -2,7 +2,8 @@
 Suspend a workflow until a time has passed or a message arrives.
 
 Such a step is stored as waiting, and each later run checks whether it can end. `run.suspend()` never returns. The suspended
-job also has a *wait*, the row through which a message wakes it.
+job also has a *wait*, the row through which a message wakes it. A receive notes its tenant in its step, so that another
+tenant's messages do not wake the job.
 
 In async code, a step can have *rivals*: concurrent steps that may have been able to end earlier. It must then suspend even
 if it could end. The scheduler in `scheduling.py` catches that, and calls the function again when this step is next.
@@ -58,9 +59,9 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     due = checked_time(duration, "duration")
     run = current_run("sleep")
     earlier = run.begin(name, "sleep")
-    # The claim's time comes from the database's clock, as the due times of steps do.
+    # The time of the claim stands in for now, because due times follow the database's clock and not this host's.
     has_passed = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
-    # An async sleep may have rivals, so it is always stored as waiting first.
+    # `current_call` is set in async code. A sleep there may have rivals, so it is always stored as waiting first.
     initial_state = DONE if has_passed and current_call.get() is None else WAITING
     with run.bookkeeping():
         step = earlier or run.write(name, state=initial_state, due=due)
@@ -69,7 +70,7 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
         if not _is_due(step) or _has_rivals():
             run.suspend(step.remaining, step=name)
         run.write(name, state=DONE)
-        if earlier:
+        if earlier:  # An earlier run was suspended here, and has left its wait behind.
             mailbox.end_wait(run.delivery)
 
 
@@ -89,7 +90,8 @@ def receive(
     step = run.begin(name, "receive")
     with run.bookkeeping():
         if (step is None or step.state == WAITING) and _has_rivals():
-            # The row is new, or a deploy has changed the step's key or added a timeout.
+            # A rival may have to end first, so take no message yet. Only store that the step waits, if it is new or if a
+            # deploy has changed its key or added a timeout.
             if step is None or step.key != key or (due is not None and step.due_at is None):
                 step = run.write(name, state=WAITING, key=key, due=due)
             mailbox.note_tenant(run.delivery.id, key, _tenant(run))
@@ -149,7 +151,7 @@ def _take_message(
             step = run.write(name, state=WAITING, key=key, due=due)
             mailbox.note_tenant(run.delivery.id, key, tenant)
             return step
-        if earlier:
+        if earlier:  # The job may have been suspended here, and its wait is left unless a message has woken it.
             mailbox.end_wait(run.delivery)
         return step
 

@@ -23,7 +23,7 @@ def _load_transport() -> str:
 
     if not apps.ready:
         with _lock:
-            if not apps.loading:
+            if not apps.loading:  # An app may send a task while Django loads it, and populate() is not reentrant.
                 apps.populate(settings.INSTALLED_APPS)
     return "django_pgbus.contrib.celery.transport:Transport"
 

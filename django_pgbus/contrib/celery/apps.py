@@ -18,7 +18,7 @@ class CeleryConfig(AppConfig):
 
     name = "django_pgbus.contrib.celery"
     label = "pgbus_celery"
-    pgbus_feature = True
+    pgbus_feature = True  # This makes the engine look for hooks in the app's modules. See `features.py`.
 
     def ready(self) -> None:
         """Let this process send and claim Celery jobs, or be a `celery beat` process."""
@@ -26,7 +26,7 @@ class CeleryConfig(AppConfig):
 
         requirements.SUPPORTED |= {FEATURE, BACKUPS}
         beat_init.connect(_start_beat)
-        connecting.watch()
+        connecting.watch()  # The transport must know who will close a Django connection before it sends on one.
         pre_migrate.connect(_before_migrate, sender=self)
         post_migrate.connect(_after_migrate, sender=self)
 

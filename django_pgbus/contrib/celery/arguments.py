@@ -32,8 +32,9 @@ def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) ->
     if signature is None or _accepts(task, signature, args, kwargs):
         return None
 
-    # With `typing`, `delay()` has checked the call against the sender's function, so some release accepts it. Without
-    # that, or if the call may work here after all, the job waits only for a release that is known to accept it.
+    # With Celery's option `typing`, `delay()` has checked the call against the sender's function, so some release accepts
+    # it, and the job can wait for that. Without the option, the call may be a mistake. A hook or a receiver may also make
+    # it work here. In those cases, the job waits only if a release is known to accept it (`only_if_declared`).
     checked_kwargs = _kwargs_checked_by_sender(task, signature, kwargs, kwargsrepr)
     needs_other_release = task.typing and not _has_hook(task) and not _accepts(task, signature, args, checked_kwargs)
     shape = call_shapes.shape_of(len(args), kwargs)
@@ -74,7 +75,8 @@ def signature_of(task: Any) -> inspect.Signature | None:
         function = inspect.getattr_static(type(task), "run").__get__(task)
         unbound_function = function.__func__ if inspect.ismethod(function) else function
         if hasattr(unbound_function, "__signature__") or type(unbound_function) is not FunctionType:
-            return None  # A decorator may show the signature of the function that it wraps.
+            # A decorator may show the signature of the function that it wraps, although it accepts other arguments.
+            return None
         return read_signature(function, follow_wrapped=False)
     except (AttributeError, TypeError, ValueError):
         return None
