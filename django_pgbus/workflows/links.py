@@ -80,12 +80,16 @@ def chain_in(document: str) -> StoredChain | None:
 
 
 def hides_result(document: str) -> bool:
-    """Return whether a job's result must be masked, because it is or may be a sensitive argument of the next link."""
+    """
+    Return whether a job's result must be masked, because the next link takes it as a sensitive first argument.
+
+    If the chain or that link cannot be read, the result may be sensitive, so it is masked too.
+    """
     try:
         chain = chain_in(document)
         if chain is None or not chain.remaining or not chain.remaining[0].takes_result:
             return False
-        arguments = masked_arguments(chain.remaining[0], result=None)
+        arguments = masked_arguments(chain.remaining[0], result=None)  # Any value shows whether it gets masked.
     except InvalidPayload:
         return True
     if arguments is None:

@@ -134,6 +134,7 @@ class _Loop:
         if not rows:
             return span
         if self.atomic:
+            # The step's transaction covers only the pgbus database. If the rows are in another, a write there raises.
             with refusing_uncovered_writes(self.name, rest.db):
                 result = self.func(rows)
         else:

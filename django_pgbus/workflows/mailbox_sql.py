@@ -237,8 +237,9 @@ RECORD_WAITS = Statement(
     locks=("workflow_waits",),
 )
 
-# A job with several waits also lists all of them here, because released workers upsert `pgbus_workflow_waits` by job id.
-# The trigger `pgbus_end_concurrent_waits` deletes these rows when the job's row in that table is deleted or replaced.
+# An async job can be suspended at several waits, but `pgbus_workflow_waits` must keep one row per job, because workers of
+# earlier versions upsert it by job id. Such a job therefore also lists all its waits in a second table.
+# The trigger `pgbus_end_concurrent_waits` deletes these rows when the job's row in the first is deleted or replaced.
 RECORD_CONCURRENT_WAITS = Statement(
     sql="""
     INSERT INTO pgbus_concurrent_waits (job_id, delivery, step, key, checked)
@@ -352,7 +353,8 @@ _NOT_WOKEN = """
     ORDER BY pending.job_id
 """
 
-# The key of an expired message is returned as NULL, unless it has yet to wake a job for which it is kept.
+# An expired message must wake no job, so its key is returned as NULL, and the sweep only marks it as checked. The exception
+# is a message that is kept beyond its expiry for a job that it has yet to wake.
 UNCHECKED_MESSAGES = Statement(
     sql=f"""
     SELECT id,
@@ -387,7 +389,8 @@ UNCHECKED_CONCURRENT_WAITS = Statement(
     """
 )
 
-# The trigger `pgbus_redirect_wait` leaves a message without a tenant unchecked while a concurrent wait has its key.
+# The sweep of 0.2.0 does not read `pgbus_concurrent_waits`, and would mark a message that a job awaits there. So while such
+# a wait has the key of a message without a tenant, the trigger `pgbus_redirect_wait` skips this update of the message.
 MARK_MESSAGES = Statement(
     sql="""
     UPDATE pgbus_workflow_messages AS message

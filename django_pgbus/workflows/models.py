@@ -124,7 +124,9 @@ class Compensation(models.Model):
     constraints = models.TextField(null=True)  # noqa: DJ001  (NULL if the job has no rules)
     due_at = models.DateTimeField(null=True)  # the job's `run_after`, if that is a time
     due_in = models.DurationField(null=True)  # the job's `run_after`, if that is a delay
-    is_dead = models.BooleanField(db_default=False)  # whether the workflow was a dead letter when it was last checked
+    # Whether the workflow was a dead letter when it was last checked. Retention deletes a dead letter without a trace, so
+    # only this shows that the missing workflow had failed, and that the job must be enqueued.
+    is_dead = models.BooleanField(db_default=False)
 
     class Meta:
         db_table = "pgbus_compensations"

@@ -41,7 +41,8 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     earlier = run.steps.get(row_name)
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
     is_last = failures >= max_attempts
-    # A feature such as a circuit breaker can excuse the failure, which then uses none of the step's attempts.
+    # One of the job's rules, such as a circuit breaker, can excuse the failure. halt() then raises, so the failure uses
+    # none of the step's attempts.
     if delivery.constraints is not None and load(delivery).policy.retries(error):
         answers = hooks.grant_uncounted_retry(delivery, error, may_retry=True, is_last=is_last)
         if uncounted_retry := next(filter(None, answers), None):

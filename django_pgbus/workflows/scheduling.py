@@ -10,7 +10,8 @@ A *wait* is a call that cannot end yet, such as asleep(). Each call that has not
                            and in the order in which they became *ready*, so a race's loser takes no message.
     awaiting cancellation  It replays a step that an earlier run cancelled, and so waits to be cancelled again.
 
-A call that is pending or awaits its turn is blocked on a future, its *gate*, which the scheduler opens.
+A call that is pending or awaits its turn is blocked on a future, its *gate*, which the scheduler opens. A wait has *rivals*
+if the job had other calls or tasks when it began. It then becomes pending even if it could end, until it is chosen.
 
 Once only pending waits are left, the scheduler *halts* the run at all of them, which decides that the job is suspended. It
 then *unwinds* the job's code by cancelling the job's *main task*, which no `return_exceptions=True` can collect. Other tasks
@@ -110,7 +111,7 @@ class AsyncCall:
     awaited: AwaitedStep | None = None
     due_at: float = math.inf
     sent_at: float | None = None  # when its message was sent: infinite if it has none, None before the first look
-    has_rivals: bool = False  # Another wait may have been ready earlier, so this one ends only once it is chosen.
+    has_rivals: bool = False
 
     @property
     def is_at_closed_gate(self) -> bool:
@@ -169,7 +170,7 @@ class Scheduler:
         self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # a heap of (turn, arrival, call)
         self._arrivals = itertools.count()
         self._turn_giver: asyncio.Task[None] | None = None  # runs `_give_turns()` while calls await their turn
-        self._is_giving_turn = False  # An outcome is on its way to the code, and is not held back for a late step.
+        self._is_outcome_on_its_way = False  # `_turn_giver` is handing out an outcome, not holding it back.
 
         self._watcher: asyncio.Task[None] | None = None  # runs `_watch_waits()` while calls are pending
         self._waits_in_progress: set[AsyncCall] = set()  # the calls with `may_wait` that are not pending
@@ -217,7 +218,9 @@ class Scheduler:
             value = await self._attempt_until_ended(call, attempt)
         except Exception:
             await self._await_turn(call)
-            if call.failure is None:  # The error needs no storing, for example because it is replayed.
+            # An error without a `Failure`, such as a replayed one, needs no storing. It is still recorded, because code
+            # that catches it also moves past the errors of its other tasks, which must then be stored.
+            if call.failure is None:
                 run.failures.append(Failure(already_stored, task=call.task, pool_call=None))
             raise
 
@@ -282,13 +285,16 @@ class Scheduler:
             while call.cancelled is None and time.monotonic() < max(expected_at, extended_at) + CANCEL_GRACE_SECONDS:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
                 late_by = time.monotonic() - expected_at
-                steps_are_idle = not (self._active or self._is_giving_turn)
+                steps_are_idle = not (self._active or self._is_outcome_on_its_way)
                 if call.cancelled is None and steps_are_idle and not self._working_tasks():
+                    # No work is left that could cancel the call, so only a timer can, which need not be sat through.
                     self._expire_next_timeout(within=after)
                 elif may_not_recur and steps_are_idle and late_by > 0 and not self._has_patience(self._working_tasks()):
                     break  # The tasks that still work may be endless.
                 elif not run.is_over and (may_not_recur or run.history.insists_on(call.name, late_by)):
-                    extended_at = time.monotonic()  # The other work may yet lead to the cancellation.
+                    # The other work may yet raise that error again. And if the workflow's code is unchanged, the history
+                    # insists on the cancellation, because going on without it could take another branch.
+                    extended_at = time.monotonic()
         finally:
             self._awaiting_cancellation.discard(call)
             self._active[call] = None
@@ -296,7 +302,11 @@ class Scheduler:
             await self._run_again_without_cancellations(call)
 
     async def _run_again_without_cancellations(self, call: AsyncCall) -> None:
-        """Delete the awaited cancellations that an unstored error caused, and suspend the job without a delay."""
+        """
+        Delete the stored cancellations that an unstored error caused, and suspend the job without a delay.
+
+        That error has not recurred, so nothing will cancel these steps. Without their rows, the next run calls them.
+        """
         run = self._run
         if not run.is_over:
             names = [replay.name for replay in (call, *self._awaiting_cancellation)]
@@ -310,7 +320,7 @@ class Scheduler:
         """
         End the job's next `asyncio.timeout()` now if it is due `within` seconds, and no other timer comes before it.
 
-        Otherwise each run would sit through all earlier timeouts again, as it does if the loop hides its timers.
+        This spares a replay from sitting through a timeout again. It does nothing if the event loop hides its timers.
         """
         loop = asyncio.get_running_loop()
         timers = self._timers()
@@ -336,12 +346,15 @@ class Scheduler:
         history = self._run.history
         turn = self._run.turn_of(call.name) or history.last_turn()  # An outcome that is not stored comes last.
         del self._active[call]
-        # A call that is alone and next in the history needs no task to give it its turn. With None, is_next() skips
-        # no step that the replay has yet to call, which is left to `_give_turns()`.
+        # The call returns at once if no other call could come first, and the replay has repeated all earlier steps.
+        # Otherwise it queues for `_give_turns()`. Only that task may skip a stored step that the replay never calls,
+        # so `may_call_a_step=None` forbids skipping here.
         if self._active or self._turn_giver is not None or not history.is_next(call.name, turn, may_call_a_step=None):
             self._awaiting_turn.add(call)
             heapq.heappush(self._turns, (turn, next(self._arrivals), call))
-            self._is_giving_turn = True
+            # Until `_give_turns()` has looked, assume that the code is about to get this outcome and act on it. Otherwise
+            # a call that awaits its cancellation would take the run for idle, and end a timeout early.
+            self._is_outcome_on_its_way = True
             self._turn_giver = self._turn_giver or asyncio.create_task(self._give_turns())
         while call in self._awaiting_turn:
             call.gate = asyncio.get_running_loop().create_future()
@@ -376,8 +389,8 @@ class Scheduler:
             while self._turns:
                 turn, _, call = self._turns[0]
                 # A run that is over begins no step, so an outcome would wait in vain for an earlier one.
-                self._is_giving_turn = self._run.is_over or self._is_next(call, turn)
-                if not self._is_giving_turn:
+                self._is_outcome_on_its_way = self._run.is_over or self._is_next(call, turn)
+                if not self._is_outcome_on_its_way:
                     await asyncio.sleep(FAST_POLL_SECONDS if self._active else POLL_SECONDS)
                     continue
                 heapq.heappop(self._turns)
@@ -386,7 +399,7 @@ class Scheduler:
                 await _let_tasks_react()
         finally:
             self._turn_giver = None
-            self._is_giving_turn = False
+            self._is_outcome_on_its_way = False
             while self._awaiting_turn:  # Calls are left only if the event loop is closing.
                 self._awaiting_turn.pop().open_gate()
             self._turns.clear()
@@ -492,7 +505,8 @@ class Scheduler:
     def _must_follow_other_work(self, first: AsyncCall, ready_at: dict[AsyncCall, float], now: float) -> bool:
         """Return whether the earliest ready wait must stay pending, because a punctual run would do other work first."""
         # Say a message came a minute before a deadline, and the worker was late for both. The code after the message
-        # would have had that minute to cancel the deadline's wait, so it gets the same lead now.
+        # would have had that minute to cancel the deadline's wait, so it gets the same lead now. Once a wait has become
+        # ready during this run, the run is no longer catching up, and no lead applies.
         lead = min(ready_at[first] - self._last_choice.ready_at, MAX_LEAD_SECONDS)
         if now - self._last_choice.chosen_at < lead and max(ready_at.values()) < self._started_at:
             return True
@@ -602,7 +616,7 @@ class Scheduler:
         # A call that is pending only until the job's code is unwound has no `awaited`, and must not wake the job.
         waits = [(call.due_at - time.monotonic(), call.awaited) for call in self._pending if call.awaited]
         if self._working_tasks():  # The run's patience has ended. An extra sleep gives those tasks another run.
-            run.has_unfinished_task = True  # `afinish()` then stores that sleep's row.
+            run.suspended_with_working_tasks = True  # `afinish()` then stores that sleep's row.
             delay = patience.after(run.unfinished_runs, patience.DELAYS)
             waits.append((delay, AwaitedStep(step=patience.UNFINISHED_STEP)))
         shortest_delay = min(seconds for seconds, _ in waits)
