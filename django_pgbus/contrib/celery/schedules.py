@@ -64,7 +64,8 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
         raise InvalidSchedule(f"This process has no beat_schedule entry {definition.name!r}. Check CELERY_BEAT.")
     app = entry.app
     results = []
-    # Beat drops a crontab's slot that is later than this deadline, so do the same.
+    # Beat drops a crontab's slot that is later than this deadline, so do the same. A deadline of up to a minute has
+    # become `missed="skip"`, under which a late slot does not get here.
     deadline = app.conf.beat_cron_starting_deadline if definition.timing.cron and definition.missed != "skip" else None
     if deadline is not None and (store.database_now() - slot).total_seconds() > deadline:
         return None

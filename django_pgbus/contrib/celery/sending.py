@@ -110,9 +110,11 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
-        # The Celery app lacks a converted task, so its rules were left for the worker to bind. Bind them here instead.
+        # `_constraints()` does not find a converted task in the Celery app, so it has set UNBOUND_RULES, which asks the
+        # worker to work out the job's rules. This process has the native task, so it can do that now.
         if native and rules.has_constraints(native) and UNBOUND_RULES in job.constraints.requires:
-            connecting.call(default_keys.prepare, native)  # The lookup may run SQL, and this may be an event loop.
+            # Looking up the task's default key may run SQL. `connecting.call()` makes that safe even in an event loop.
+            connecting.call(default_keys.prepare, native)
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
             _store(job, str(headers["id"]), sender)
@@ -184,7 +186,8 @@ def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     else:
         outcome = storing.commit(job, task_id, sender.pauses(), leaves_transaction=in_transaction)
 
-    # A job that has a result was not refused by a rule, but dropped together with its batch.
+    # An outcome other than `Enqueued` means that a rule has refused the job. The exception is a member of a batch that
+    # was itself refused: the batch drops it and sets `job.result`, and nothing more is reported.
     if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:
         connecting.call(_refuse, job, task_id, outcome, sender.app.backend, outside_transaction=at_once)
     elif in_transaction and not at_once:

@@ -116,8 +116,9 @@ START = Statement(
     locks=("celery_ids",),
 )
 
-# A job's Celery id, or NULL if PostgreSQL might refuse to decode the payload, which would fail the whole statement.
-# It is also NULL for an id that is stored as an object with its type, as a UUID is.
+# A job's Celery id. It is NULL if the payload has a Unicode escape (`chr(92)` is a backslash): PostgreSQL refuses to
+# decode some of those, which would fail the whole statement. It is also NULL for an id that is stored as an object with
+# its type, as a UUID is.
 _TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
     THEN substring(payload::json #>> '{celery,headers,id}' FROM '^[^{].*') END"""
 # A job that has nothing to wait for between its claim and its start, because its constraints hold no rule. The
@@ -126,7 +127,9 @@ _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "
     AND %(celery_tasks)s::jsonb ? task"""
 
 # Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements:
-# one that is revoked, has started before or has a locked row. No start is recorded if any job might wait for a child.
+# one that is revoked, has started before or has a locked row.
+# No mark is set if the claim has more jobs than free children: a marked job that was still waiting when its worker crashed
+# would fail without having run.
 #
 # - `claimed` and `for_children` are the claim's own tables: all its jobs, and those for the process pool.
 # - `cleared` has the claimed jobs that are not revoked. `is_once` says that the task lacks `acks_late`.
@@ -172,6 +175,7 @@ CLAIM_AND_START = Statement(
 
 # Finds the jobs that a CLAIM_AND_START whose reply was lost may have marked, given its parameters. A claim takes the first
 # jobs of each level, so only the front is searched.
+# `levels_of()` has a row for each level that the process pool claims from.
 MAYBE_STARTED = Statement(
     sql=f"""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -213,7 +217,8 @@ FORGET_START = Statement(
 _BELONGS_TO_JOBS = "(task_id, job_id) IN (SELECT * FROM unnest(%(task_ids)s::text[], %(ids)s::bigint[]))"
 STARTED = Statement(sql=f"SELECT job_id FROM pgbus_celery_ids WHERE {_BELONGS_TO_JOBS} AND started > 0")
 
-# Makes START fail for the runs whose jobs this transaction has requeued, unless they have started already.
+# Makes START fail for the runs whose jobs this transaction has requeued, unless they have started already. Otherwise an
+# old run could set the mark, and the new run would fail on it.
 PREVENT_START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids AS ids
@@ -287,8 +292,9 @@ TAKE_BACK_DEAD = Statement(
     locks=("dead_letters", "celery_ids"),
 )
 
-# Returns the queue and the `report_ends` arguments of each Celery job among these ended jobs. The arguments include a
-# copy of the job, which retention may delete first. For a discarded report, it returns the report's own arguments.
+# Returns the queue and the `report_ends` arguments of each Celery job among these ended jobs: its id, whether a
+# cancellation has interrupted its run, and a copy of the job, which retention may delete before the report runs. If a
+# `report_ends` job was itself discarded, its own arguments are returned, so that it is enqueued again.
 ENDED = Statement(
     sql=f"""
     SELECT queue, CASE WHEN task = '{REPORT_ENDS}' THEN payload -> 'args' ELSE json_build_array(
@@ -309,7 +315,8 @@ ENDED = Statement(
 )
 
 # Deletes the rows that are due for a check and no longer needed, and postpones the check of the others. A job's row is
-# needed while the job is stored, and a revocation while a job of its id has yet to end.
+# needed while the job is stored, and a revocation while a job of its id has yet to end. The sweep passes the last
+# `reached` of one batch as the `after` of the next.
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (

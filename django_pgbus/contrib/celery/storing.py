@@ -4,6 +4,9 @@ Store a job under its Celery id exactly once, even if the connection is lost on 
 A row of `pgbus_celery_ids` ties the Celery id to the job, and one more ties each chain, group or chord (*canvas*) that the
 job is part of. After a lost reply, the sender must find out whether its job exists. For a plain job, one statement inserts
 both, and the row gets a random *mark* to look for. Any other job gets its id first, and is looked up by that.
+
+The mark has no column of its own. It is stored as the fraction of a second in the row's timestamp `check_at`, so it is a
+`timedelta`. A job is *plain* if it has neither a batch nor a rule, such as a concurrency limit.
 """
 
 from __future__ import annotations
@@ -33,8 +36,7 @@ from django_pgbus.tasks import create
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
 NO_MARK: Final = timedelta()
 CLOCK_MARGIN: Final = timedelta(seconds=10)  # After a failover, another server's clock tells the time.
-# How long a send outside the caller's transaction waits for a key of its task's rules. That transaction may hold the key.
-KEY_TIMEOUT: Final = "5s"
+KEY_TIMEOUT: Final = "5s"  # how long a send outside the caller's transaction waits for a locked key
 
 
 def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedelta = NO_MARK) -> AdmissionResult:
@@ -55,7 +57,8 @@ def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedel
     if not job.batch:
         return create.create([job], source)[0]
     with transaction.atomic(using=database()), bounded():
-        if not finish.reopen(job.batch):  # The member that sends it has lost its lease.
+        # If the member that sends this job has lost its lease, the batch may have finished. The job then runs without it.
+        if not finish.reopen(job.batch):
             job.batch = None
         return create.create([job], source)[0]
 
@@ -72,6 +75,9 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
     began = time.monotonic()
 
     def insert() -> AdmissionResult | None:
+        # A job with rules needs their keys, which the caller's open transaction may have locked. That transaction cannot
+        # end before this send returns, so without a timeout the spare connection would wait forever. Such a job is not
+        # plain, so it needs no mark.
         if not (leaves_transaction and job.constraints.rules):
             return store(job, task_id, mark=mark)
         with transaction.atomic(using=database()), bounded():

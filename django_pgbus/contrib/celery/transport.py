@@ -104,7 +104,7 @@ class Channel(receiving.Channel):
         return declaration._replace(message_count=count)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:  # noqa: FBT001, FBT002
-        """Purge a queue, unless `if_empty` is set. A queue of length 0 may still have delayed jobs."""
+        """Purge a queue. With `if_empty`, do nothing: a queue that counts as empty may have delayed jobs to lose."""
         if not if_empty:
             super().queue_delete(queue, if_unused, **kwargs)
 

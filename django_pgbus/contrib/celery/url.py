@@ -27,7 +27,9 @@ def address_problem(host: str | None, port: Any, name: str | None) -> str | None
     alias = database_alias()
     database_settings = connections[alias].settings_dict
     name = (name or "").strip("/")
-    if host in {alias.lower(), "localhost"} and not (name or port):  # "localhost" is also kombu's default.
+    # Two hosts name no server if they stand alone: the alias, as in "pgbus://default", and "localhost", which kombu fills
+    # in for a URL without a host.
+    if host in {alias.lower(), "localhost"} and not (name or port):
         return None
     differences = []
     if host and _normalized_host(host) not in map(_normalized_host, str(database_settings["HOST"]).split(",")):
