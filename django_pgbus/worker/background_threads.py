@@ -48,9 +48,9 @@ class BackgroundThreads:
 
     def __init__(self, health_of_pools: Iterable[ThreadHealth], on_trouble: Callable[[], None]) -> None:
         """A thread that fails calls `on_trouble`, which wakes the main thread."""
-        self._threads: dict[Loop, threading.Thread] = {}  # the loops that have started, in that order
+        self._started_threads: dict[Loop, threading.Thread] = {}  # in the order of their start
         self._outage = Outage()
-        self.troubles: list[str] = []  # as of the latest `check()`
+        self.troubles: list[str] = []
 
         self._health_of_loops = ThreadHealth("background thread")
         self._health_records = {self._health_of_loops, *health_of_pools}
@@ -70,25 +70,25 @@ class BackgroundThreads:
             try:
                 thread.start()
             except RuntimeError as error:
-                if loops.consumer not in self._threads:
+                if loops.consumer not in self._started_threads:
                     raise
                 # The consumer has started, so jobs may be running, and a crash would cost them an attempt. Record the
                 # error instead. The main thread's next check finds it, and the process shuts down in good order.
                 self._health_of_loops.died(error)
             else:
-                self._threads[loop] = thread
+                self._started_threads[loop] = thread
 
     def stop_loops(self, timeout: float) -> None:
         """Stop all loops, the last one first, and wait up to `timeout` seconds for each of their threads."""
-        for loop in reversed(self._threads):
+        for loop in reversed(self._started_threads):
             loop.stop()
-        for thread in self._threads.values():
+        for thread in self._started_threads.values():
             thread.join(timeout)
 
     def stop_loop(self, loop: Loop, timeout: float) -> None:
         """Stop one loop ahead of the others. Its thread may still be running after `timeout` seconds."""
         loop.stop()
-        self._threads[loop].join(timeout)
+        self._started_threads[loop].join(timeout)
 
     def check(self) -> bool:
         """Retry the threads that could not start, and update `troubles`. Return whether they have changed."""
@@ -109,7 +109,7 @@ class BackgroundThreads:
 
     def troubles_of_loops(self) -> list[str]:
         """Describe the loops that are running, but keep failing or are blocked. Any thread may call this."""
-        started_loops = list(self._threads)  # a copy, because the main thread may still be starting loops
+        started_loops = list(self._started_threads)  # a copy, because the main thread may still be starting loops
         return [trouble for loop in started_loops if (trouble := loop.trouble())]
 
     @property

@@ -35,14 +35,21 @@ from django_pgbus.worker.cpus import usable_cpus
 from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
-MAX_TIME_LIMIT: Final = 366 * 86400  # seconds
+MAX_TIME_LIMIT_SECONDS: Final = 366 * 86400
 MAX_NAME_LENGTH: Final = 63
 # How long the database may stall without failing a heartbeat, if the lease is long enough.
 TOLERATED_STALL_SECONDS: Final = 5.0
 # Celery's names for `--pool`, and the pool that each selects here.
 CELERY_POOLS: Final = {"prefork": PROCESS, "processes": PROCESS, "solo": PROCESS, "threads": THREAD}
-# The lowest value that each of these fields of `ProcessPlan` may have.
-MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
+MINIMUM_BY_PLAN_FIELD: Final = {
+    "lease": 0.1,
+    "beat": 0.01,
+    "poll": 0.01,
+    "grace": 0,
+    "max_jobs": 1,
+    "max_memory": 1,
+    "max_age": 0.1,
+}
 
 
 class PoolDefaults(NamedTuple):
@@ -74,7 +81,7 @@ class QueueGroupSpec:
     queues: tuple[str, ...]
     threads: int
     excluded: tuple[str, ...] = ()
-    children: int = field(default=1, compare=False)  # the size of the group's process pool, if it has one
+    children: int = field(default=1, compare=False)
     takes_turns: bool = False  # With `-Q`, the order of `queues` gives none of them priority.
     # Whether the group may claim jobs before a thread is free for them. It is False for a group that is written with
     # ": 1", whose user expects the jobs in order: a prefetched job that is requeued would go to the end of its queue.
@@ -138,18 +145,18 @@ class ProcessPlan:
 
     queue_groups: tuple[QueueGroupSpec, ...]
     database: str
-    lease: float  # VISIBILITY_TIMEOUT
+    lease: float
     beat: float
     poll: float  # the interval while the process is idle
-    grace: float  # how long running jobs may take to finish in a shutdown
+    grace: float
     # Unless `--grace` or SHUTDOWN_GRACE is set, a Celery task may outlast the grace period.
     is_grace_given: bool = False
     burst: bool = False
     reload: bool = False
     pool: str = THREAD  # for the sync jobs whose task does not choose
-    given_pool: str | None = None  # Only `--pool`, and not the POOL setting, overrides Celery's `worker_pool`.
+    pool_option: str | None = None  # Only `--pool`, and not the POOL setting, overrides Celery's `worker_pool`.
     process_tasks: frozenset[str] = frozenset()  # tasks that are known to choose the process pool
-    starts_children: bool = False  # If False, a child starts only when a job needs one.
+    prestarts_children: bool = False
     # The process is replaced by a new one when it reaches one of these three limits.
     max_jobs: int | None = None
     max_memory: int | None = None
@@ -159,7 +166,7 @@ class ProcessPlan:
     child_max_jobs: int | None = None
     child_max_memory: int | None = None
     log_level: int | None = None  # of the `django_pgbus` logger, unless the project has set one
-    given_log_level: int | None = None  # `-l`, which is also the level of the loggers that Celery sets up
+    log_level_option: int | None = None  # Celery's loggers get this level too.
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
     # The consumer groups that the supervisor has imported, as (STREAM/GROUP, module). The process warns of those that it
     # should run but has not imported.
@@ -167,12 +174,12 @@ class ProcessPlan:
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     # False in a replacement process, so that a subscription which an operator has removed stays so until the next start.
     restores_subscriptions: bool = True
-    project: Project | None = None  # how to set up Django; None uses only the settings module
+    project: Project | None = None  # With None, the process sets Django up from the settings module alone.
     # Pipes that let only the first process do a start-up step that is needed once; see `stages.once_per_worker()`.
     tickets: dict[str, Connection] | None = None
 
     def __post_init__(self) -> None:
-        for name, minimum in MINIMUMS.items():
+        for name, minimum in MINIMUM_BY_PLAN_FIELD.items():
             value = getattr(self, name)
             if value is not None and not minimum <= value < math.inf:
                 raise ValueError(
@@ -274,8 +281,10 @@ class WorkerPlan:
                 "--time-limit applies only to --burst: add --burst, or recycle processes with --max-age. "
                 "To limit each Celery task, set CELERY_TASK_TIME_LIMIT."
             )
-        if self.time_limit is not None and not 0 < self.time_limit <= MAX_TIME_LIMIT:
-            raise ValueError(f"--time-limit must be above 0 and at most {MAX_TIME_LIMIT} s, got {self.time_limit!r}.")
+        if self.time_limit is not None and not 0 < self.time_limit <= MAX_TIME_LIMIT_SECONDS:
+            raise ValueError(
+                f"--time-limit must be above 0 and at most {MAX_TIME_LIMIT_SECONDS} s, got {self.time_limit!r}."
+            )
 
         if not 0 < len(self.name) <= MAX_NAME_LENGTH:
             raise ValueError(f"A worker name must have 1 to {MAX_NAME_LENGTH} characters, got {len(self.name)}.")
@@ -311,7 +320,7 @@ def make_plan(
     child_max_jobs: int | None = None,
     child_max_memory: int | None = None,
     log_level: int | None = None,
-    given_log_level: int | None = None,
+    log_level_option: int | None = None,
     pool_defaults: PoolDefaults | None = None,
 ) -> WorkerPlan:
     """
@@ -370,16 +379,16 @@ def make_plan(
         burst=burst,
         reload=reload,
         pool=pool or settings.POOL,
-        given_pool=pool,
+        pool_option=pool,
         process_tasks=defaults.tasks.union(process_paths),
-        starts_children=(pool or settings.POOL) == PROCESS or forks_tasks,
+        prestarts_children=(pool or settings.POOL) == PROCESS or forks_tasks,
         child_max_jobs=_child_limit(child_max_jobs, defaults.max_jobs),
         child_max_memory=_child_limit(child_max_memory, defaults.max_memory),
         max_jobs=max_jobs,
         max_memory=max_memory,
         max_age=max_age,
         log_level=log_level,
-        given_log_level=given_log_level,
+        log_level_option=log_level_option,
     )
 
     if preload is None:
@@ -615,7 +624,7 @@ def _matches(pattern: str, queue: str) -> bool:
 
 def _covers(exclusion: str, pattern: str) -> bool:
     """Return whether `exclusion` matches every queue that `pattern` matches."""
-    if not pattern.endswith(ANY):  # The pattern is one queue's name.
+    if not pattern.endswith(ANY):
         return _matches(exclusion, pattern)
     if exclusion == ANY:  # A bare `*` stands for the task queues only.
         return not pattern.startswith(EVENT_QUEUE)

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from django_pgbus.worker.config import ProcessPlan
     from django_pgbus.worker.reports import Reporter
 
-# How long storing the release waits for the first heartbeat, which inserts the worker's row.
-FIRST_BEAT_SECONDS: Final = 2.0
+# Storing the release must wait for the first heartbeat, which inserts the worker's row.
+FIRST_HEARTBEAT_WAIT_SECONDS: Final = 2.0
 
 
 class Declarer:
@@ -58,7 +58,7 @@ class Declarer:
         # The subscriptions are derived from the releases in force, and this release is in force once a worker's row names
         # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names
         # the release, and the sweep that reconciles the subscriptions adds those of this release.
-        self._first_heartbeat.wait(FIRST_BEAT_SECONDS)
+        self._first_heartbeat.wait(FIRST_HEARTBEAT_WAIT_SECONDS)
         sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
 
         # Say an app's `tasks` module could not be imported at this process's start, which keeps the process from being

@@ -46,7 +46,7 @@ class Project:
     # What to rerun if the settings do not load: usually manage.py, or the module of `python -m`. At most one is set.
     script: str | None = None
     module: str | None = None
-    databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)  # parts of DATABASES, by alias
+    database_settings: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
     forbidden_aliases: tuple[str, ...] = ()  # Under a test, these have real data, so connecting to them raises.
     # Each setting is pickled separately, because unpickling a value may import code that needs the settings.
     configured: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `settings.configure()`
@@ -78,7 +78,7 @@ def describe(*, from_command_line: bool) -> Project:
     return Project(
         script=script,
         module=module,
-        databases={
+        database_settings={
             alias: {key: connections[alias].settings_dict[key] for key in database_keys} for alias in connections
         },
         # Under a test, the worker must not connect to an alias that has no test database, and so has real data.
@@ -126,7 +126,7 @@ def _test_mail() -> dict[str, Any]:
 
 def _pickled(values: dict[str, Any]) -> dict[str, bytes]:
     pickled = {}
-    for name in filter(str.isupper, values):  # The other names are no settings.
+    for name in filter(str.isupper, values):
         try:
             pickled[name] = pickle.dumps(values[name])
         except Exception as error:
@@ -149,7 +149,7 @@ def set_up(project: Project | None) -> None:
         setattr(settings, name, value)
         setting_changed.send(set_up, setting=name, value=value, enter=True)
 
-    for alias, values in project.databases.items():
+    for alias, values in project.database_settings.items():
         _use_supervisors_database(alias, values)
     under_test.forbid(project.forbidden_aliases)
 

@@ -44,7 +44,7 @@ LOCAL_QUEUES: Final = (queue.Queue, queue.SimpleQueue)
 # Such a queue crosses processes, so the parent's listener also reads a fork's records.
 SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)
 NETWORK_HANDLERS: Final = (SocketHandler, SysLogHandler)
-REDIS_MODULES: Final = ("redis.connection", "valkey.connection")  # Each has a `ConnectionPool`.
+REDIS_POOL_MODULES: Final = ("redis.connection", "valkey.connection")
 STANDARD_DESCRIPTORS: Final = (0, 1, 2)
 
 # The objects that `_instances()` has found, by id. A preloaded process could not find these again, because
@@ -57,7 +57,7 @@ class OpenSocket(NamedTuple):
 
     descriptor: int
     file_status: os.stat_result  # shows later whether the descriptor is still this socket, or has been reused
-    address: str  # the server's, for a warning
+    server_address: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,13 +66,13 @@ class Inherited:
 
     sockets: list[OpenSocket]
     threads: Counter[str]  # the threads that the fork should have, as `thread_names()` counts them
-    listeners: list[QueueListener]  # only the running ones that read one of the `LOCAL_QUEUES`
-    handlers: list[SocketHandler | SysLogHandler]  # only those with a connection, so none that sends datagrams
+    listeners_to_restart: list[QueueListener]
+    connected_handlers: list[SocketHandler | SysLogHandler]
 
     @property
     def addresses(self) -> list[str]:
         """Return each server once, for the warning about connections that were opened on import."""
-        return sorted({open_socket.address for open_socket in self.sockets})
+        return sorted({open_socket.server_address for open_socket in self.sockets})
 
     def lost_threads(self, in_fork: Counter[str]) -> list[str]:
         """Return the names of the threads that nothing has restarted, given the `thread_names()` of a repaired fork."""
@@ -83,9 +83,9 @@ class Inherited:
         disconnect(self.sockets)
 
         # A closed handler connects again. One whose connection is merely broken would drop its next record, or all of them.
-        for handler in self.handlers:
+        for handler in self.connected_handlers:
             call_safely("closing of a log handler's connection", handler.close)
-        call_safely("restart of the log listeners", _restart_listeners, self.listeners)
+        call_safely("restart of the log listeners", _restart_listeners, self.listeners_to_restart)
 
         # Unlike `random`, NumPy would give every fork the same numbers.
         if numpy_random := sys.modules.get("numpy.random"):
@@ -117,8 +117,8 @@ def prepare() -> Inherited:
     return Inherited(
         sockets=open_sockets(),
         threads=thread_names(without=threads_serving_forks),
-        listeners=[listener for listener in running_listeners if isinstance(listener.queue, LOCAL_QUEUES)],
-        handlers=[handler for handler in handlers if _has_stream_socket(handler)],
+        listeners_to_restart=[listener for listener in running_listeners if isinstance(listener.queue, LOCAL_QUEUES)],
+        connected_handlers=[handler for handler in handlers if _has_stream_socket(handler)],
     )
 
 
@@ -179,7 +179,7 @@ def _close_idle_redis_connections() -> None:
 
     A connection that is in use, as for a subscription, has state on the server. It stays open and is reported.
     """
-    for module_name in REDIS_MODULES:
+    for module_name in REDIS_POOL_MODULES:
         module = sys.modules.get(module_name)
         if module is None:  # The project has not imported this client.
             continue

@@ -28,7 +28,7 @@ from django_pgbus.tasks.registry import task_modules
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 
-MAX_ROWS: Final = 10_000  # read from each table to learn which queues are in use
+MAX_ROWS_READ_PER_TABLE: Final = 10_000
 
 
 def announce_code() -> None:
@@ -62,8 +62,8 @@ def report_unused_queues(plan: ProcessPlan) -> None:
     if not plan.unmatched_queues(used_queues):
         return
     try:
-        used_queues.update(stats.names(MAX_ROWS))
-        used_queues.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS))
+        used_queues.update(stats.names(MAX_ROWS_READ_PER_TABLE))
+        used_queues.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS_READ_PER_TABLE))
     except DatabaseError:  # The warning could be wrong, and the worker's threads report an outage themselves.
         return
 

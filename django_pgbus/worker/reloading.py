@@ -42,12 +42,12 @@ from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
 from django_pgbus.worker.supervisor.worker_process import MAIN
 
 WORKER_ID_VARIABLE: Final = "PGBUS_RELOADED_WORKER"
-RELOAD_CODE: Final = 3  # the exit code with which Django's autoreloader asks for a restart
-WATCH_SECONDS: Final = 0.5  # the time between two searches for changed files
-DRAIN_SECONDS: Final = 2.0  # how long running jobs may take to finish before a restart
-CANCEL_SECONDS: Final = 1.0  # how long async jobs then have to react to their cancellation
+AUTORELOADER_RESTART_EXIT_CODE: Final = 3
+FILE_SCAN_INTERVAL_SECONDS: Final = 0.5
+RESTART_GRACE_SECONDS: Final = 2.0
+ASYNC_CANCELLATION_SECONDS: Final = 1.0
 # How long the first process waits for the reloaded one to stop: the two waits above, and the time to flush its output.
-KILL_AFTER_SECONDS: Final = DRAIN_SECONDS + CANCEL_SECONDS + 2.0
+KILL_AFTER_SECONDS: Final = RESTART_GRACE_SECONDS + ASYNC_CANCELLATION_SECONDS + 2.0
 
 
 def is_reloaded_process() -> bool:
@@ -117,7 +117,7 @@ def _run_reloaded_process(shutdown: ShutdownRequests) -> bool:
         _requeue(worker_id)
 
     # The process has exited by itself. After a syntax error, for example, a restart is useless until a file is saved.
-    if exit_code not in {0, RELOAD_CODE} and shutdown.stage == ShutdownStage.RUN:
+    if exit_code not in {0, AUTORELOADER_RESTART_EXIT_CODE} and shutdown.stage == ShutdownStage.RUN:
         sys.stderr.write(f"The worker exited with code {exit_code}. It restarts when you save a Python file.\n")
         while not _wait_for_change_or_stop(times_at_start, shutdown):
             pass
@@ -125,8 +125,8 @@ def _run_reloaded_process(shutdown: ShutdownRequests) -> bool:
 
 
 def _wait_for_change_or_stop(times_at_start: dict[Path, int], shutdown: ShutdownRequests) -> bool:
-    """Return False if neither has come within `WATCH_SECONDS`."""
-    if shutdown.wait(WATCH_SECONDS) > ShutdownStage.RUN:
+    """Return False if neither has come within `FILE_SCAN_INTERVAL_SECONDS`."""
+    if shutdown.wait(FILE_SCAN_INTERVAL_SECONDS) > ShutdownStage.RUN:
         return True
 
     differences = times_at_start.items() ^ source_files().items()  # files that were added, removed or saved
@@ -182,9 +182,9 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
         if shutdown.stage == ShutdownStage.RUN:
             code = import_string(MAIN)(plan.process, worker, supervisor=None, reports=None, name=plan.name)
             # Django's autoreloader would keep the process alive without a worker. The first process restarts this one at
-            # once after `RELOAD_CODE`, but after a failure only when a file is saved.
+            # once after `AUTORELOADER_RESTART_EXIT_CODE`, but after a failure only when a file is saved.
             if code == RECYCLE:
-                console.exit_now(RELOAD_CODE)
+                console.exit_now(AUTORELOADER_RESTART_EXIT_CODE)
             if code == THREAD_FAILED:
                 console.exit_now(code)
 
@@ -199,7 +199,7 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
     try:
         autoreload.run_with_reloader(run_worker)
     except SystemExit as request:
-        code = RELOAD_CODE if request.code == RELOAD_CODE else 0
+        code = AUTORELOADER_RESTART_EXIT_CODE if request.code == AUTORELOADER_RESTART_EXIT_CODE else 0
 
     for number in STOP_SIGNALS:  # After Ctrl-C, the parent sends SIGTERM too, which must not cut the drain short.
         signal.signal(number, signal.SIG_IGN)
@@ -208,10 +208,10 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
     # Stop the worker before the interpreter shuts down, because no thread can be started after that.
     for thread in worker_threads:  # There is one, or none if Django has not started it yet.
         shutdown_requests().ask(ShutdownStage.DRAIN)
-        thread.join(DRAIN_SECONDS)
+        thread.join(RESTART_GRACE_SECONDS)
         if thread.is_alive():
             shutdown_requests().ask(ShutdownStage.NOW)
-            thread.join(CANCEL_SECONDS)
+            thread.join(ASYNC_CANCELLATION_SECONDS)
             console.exit_now(code)  # A normal exit would wait for the threads that running jobs have started.
     return code
 
@@ -219,5 +219,5 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
 def _stop_when_orphaned(parent_pid: int) -> None:
     """Without the first process, nothing would restart this one, and it would go on running jobs with old code."""
     while os.getppid() == parent_pid:
-        time.sleep(WATCH_SECONDS)
+        time.sleep(FILE_SCAN_INTERVAL_SECONDS)
     os.kill(os.getpid(), signal.SIGTERM)

@@ -174,7 +174,7 @@ _LAST_RENEWAL: Final = 2
 _GRACE_EXTENDED: Final = 3
 _TIME_COUNT: Final = 4
 
-_LIMIT: Final = struct.Struct("ddqqqq")  # one record, with the fields of a `HardLimit`
+_HARD_LIMIT_RECORD: Final = struct.Struct("ddqqqq")
 _DUE_AT: Final = struct.Struct("d")  # only the first field of such a record, which is 0 if the record is free
 
 
@@ -183,7 +183,7 @@ class HardLimit(NamedTuple):
 
     due_at: float
     began: float
-    thread: int  # as in /proc, not Python's `ident`
+    native_thread_id: int
     id: int  # the job's id, or 0 for a stream handler
     claimed_at: int  # tells this claim of the job from earlier ones; 0 for a stream handler
     max_attempts: int  # 0 if it is not known
@@ -200,11 +200,11 @@ class Vitals:
     def __init__(self, runs: int) -> None:
         """Allocate shared memory for the deadlines of `runs` concurrent jobs."""
         self._times = SharedArray("d", _TIME_COUNT)
-        self._limits = SharedArray("B", _LIMIT.size * (runs + MAX_STREAM_HANDLERS))
+        self._limits = SharedArray("B", _HARD_LIMIT_RECORD.size * (runs + MAX_STREAM_HANDLERS))
 
         # Only the worker process uses these two. They hold the offsets of the records in `_limits`.
-        self._free_offsets = list(range(0, len(self._limits), _LIMIT.size))
-        self._offsets: dict[object, int] = {}  # by the key that `publish()` was given
+        self._free_offsets = list(range(0, len(self._limits), _HARD_LIMIT_RECORD.size))
+        self._offset_by_key: dict[object, int] = {}
 
     # --- in the worker process; `TimeoutWatch` calls the first three under its lock ----------------------------
 
@@ -215,10 +215,10 @@ class Vitals:
         `held` is the job's delivery, or a stream handler's lease. `key` names the run afterwards: it is the thread's
         id for a sync function, and `held` itself for a coroutine.
         """
-        if key not in self._offsets:
+        if key not in self._offset_by_key:
             if not self._free_offsets:  # All records are in use, so only this process can enforce the run's timeout.
                 return
-            self._offsets[key] = self._free_offsets.pop()
+            self._offset_by_key[key] = self._free_offsets.pop()
 
         # These stay 0 for a stream handler. `max_attempts` also does if the job's task is not loaded or does not set it.
         job_id = claimed_at = max_attempts = 0
@@ -229,19 +229,21 @@ class Vitals:
                 max_attempts = runnable.policy.max_attempts or 0
 
         thread = threading.current_thread().native_id or 0
-        offset = self._offsets[key]
-        _LIMIT.pack_into(self._limits.view, offset, due_at, time.monotonic(), thread, job_id, claimed_at, max_attempts)
+        offset = self._offset_by_key[key]
+        _HARD_LIMIT_RECORD.pack_into(
+            self._limits.view, offset, due_at, time.monotonic(), thread, job_id, claimed_at, max_attempts
+        )
 
     def postpone(self, key: object, due_at: float) -> None:
         """Delay a run's hard limit, so that the supervisor does not kill the process before `due_at`."""
-        if key in self._offsets:
-            _DUE_AT.pack_into(self._limits.view, self._offsets[key], due_at)
+        if key in self._offset_by_key:
+            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[key], due_at)
 
     def withdraw(self, key: object) -> None:
         """Free the record of a run that has finished. A run for which there was no room has none."""
-        if key in self._offsets:
-            _DUE_AT.pack_into(self._limits.view, self._offsets[key], 0.0)  # 0 marks the record as free.
-            self._free_offsets.append(self._offsets.pop(key))
+        if key in self._offset_by_key:
+            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[key], 0.0)  # 0 marks the record as free.
+            self._free_offsets.append(self._offset_by_key.pop(key))
 
     def answer(self) -> None:
         """Answer the supervisor's ping, to show that this process can still run Python code."""
@@ -276,7 +278,7 @@ class Vitals:
 
     def overdue(self, now: float) -> set[HardLimit]:
         """Return the jobs and stream handlers that are still running at their hard limit."""
-        records = _LIMIT.iter_unpack(bytes(self._limits.view))
+        records = _HARD_LIMIT_RECORD.iter_unpack(bytes(self._limits.view))
         # A record's first field is `due_at`. It is 0 in a free record, and most of them are free.
         return {HardLimit(*fields) for fields in records if 0.0 < fields[0] <= now}
 

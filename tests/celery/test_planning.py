@@ -56,7 +56,11 @@ def sizes(plan):
 def test_the_number_of_children(planned, celery_conf, conf, options, expected):
     celery_conf(**conf)
     plan = planned(*options.split())
-    assert (sizes(plan), plan.process.starts_children, add.name in plan.process.process_tasks) == (expected, True, True)
+    assert (sizes(plan), plan.process.prestarts_children, add.name in plan.process.process_tasks) == (
+        expected,
+        True,
+        True,
+    )
 
 
 def test_the_threads_setting_yields_only_to_an_option(planned, celery_conf, settings):
@@ -81,7 +85,7 @@ def test_the_threads_setting_yields_only_to_an_option(planned, celery_conf, sett
 def test_tasks_on_threads_need_no_children(planned, celery_conf, pool, options):
     celery_conf(worker_pool=pool, worker_max_tasks_per_child=5)
     plan = planned(*options.split()).process
-    assert (plan.threads, plan.starts_children, plan.of_child.max_jobs) == (10, False, None)
+    assert (plan.threads, plan.prestarts_children, plan.of_child.max_jobs) == (10, False, None)
     assert add.name not in plan.process_tasks
 
 
@@ -108,7 +112,7 @@ def test_a_project_with_forked_tasks_is_preloaded(planned, settings, monkeypatch
 
 
 def test_a_worker_for_events_starts_no_children(planned):
-    assert not planned("--events").process.starts_children
+    assert not planned("--events").process.prestarts_children
 
 
 def test_celerys_limits_apply_only_to_children(planned, celery_conf):
@@ -157,7 +161,7 @@ def test_an_existing_command_line_works(planned, celery_conf, caplog):
     celery_conf(worker_max_tasks_per_child=9)
     line = "-l warning -E -Ofair -Q a --without-gossip --prefetch-multiplier 1 --max-tasks-per-child=5"
     plan = planned(*line.split(), "--max-memory-per-child", "2048").process
-    assert (plan.log_level, plan.given_log_level) == (logging.WARNING, logging.WARNING)
+    assert (plan.log_level, plan.log_level_option) == (logging.WARNING, logging.WARNING)
     assert (plan.max_jobs, plan.max_memory, plan.of_child.max_jobs, plan.of_child.max_memory) == (
         None,
         None,

@@ -144,7 +144,7 @@ def template(monkeypatch):
     """Configure a template, and make this a test run that has not connected yet."""
     remove_mark()
     monkeypatch.setitem(connection.settings_dict["TEST"], "TEMPLATE", "migrated")
-    monkeypatch.setattr(under_test._BeforeTests, "database_oids", None)
+    monkeypatch.setattr(under_test._BeforeTests, "pgbus_server_database_oids", None)
 
 
 def connect_as_the_runner(**changed):

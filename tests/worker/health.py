@@ -17,11 +17,11 @@ def slot(state=None, *, stalled=False, failures=0, heard=0.0, is_replaced=False)
         ledger = ReportedState()
         if state:
             ledger.record(("state", state))
-        child = SimpleNamespace(reported=ledger, pid=7, reported_at=NOW - heard)
+        child = SimpleNamespace(reported=ledger, pid=7, state_reported_at=NOW - heard)
     return SimpleNamespace(
         name="w",
         supervised=child,
-        failures=failures,
+        failures_in_a_row=failures,
         watchdog=SimpleNamespace(stalled=stalled),
         is_replaced=is_replaced,
     )

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.worker.reports import HEADER, Reporter, ReportReader, Reports
+from django_pgbus.worker.reports import LENGTH_HEADER, Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState, TimedOut
 
 
@@ -53,7 +53,7 @@ def test_a_partial_message_does_not_block_the_reader(pipe):
 def test_a_child_killed_in_the_middle_of_a_message_loses_that_message_only(pipe):
     reports, reader, writer = pipe
     reports.send(("ended", [1]))
-    os.write(writer.fileno(), HEADER.pack(1000) + b"half")
+    os.write(writer.fileno(), LENGTH_HEADER.pack(1000) + b"half")
     writer.close()
     assert reader.read_to_the_end() == [("ended", [1])]
     assert reader.is_at_end

@@ -149,7 +149,7 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
         until(lambda: repairs.idle)
     finally:
         repairs.finish(30)
-    assert repair.tries == 2
+    assert repair.tries_begun == 2
 
 
 def test_a_loop_that_is_blocked_or_keeps_failing_reports_it(proxy, monkeypatch):

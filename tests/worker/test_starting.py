@@ -126,7 +126,7 @@ def ends_until_given_up(*ledgers, code=1):
 
 
 def test_repeated_failed_starts_end_the_worker():
-    most, broken, healthy = exit_codes.MAX_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
+    most, broken, healthy = exit_codes.MAX_FAILED_STARTS_IN_A_ROW, ledger(error="ImportError"), ledger(started=True)
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
     assert ends_until_given_up(healthy, *[broken] * most) == most + 1
@@ -142,7 +142,7 @@ def test_repeated_failed_starts_end_the_worker():
 )
 def test_repeated_failures_to_create_a_process_end_the_worker(number, one_runs, gives_up):
     watch = exit_codes.StartFailures(lambda: None)
-    for _ in range(exit_codes.MAX_FAILED_STARTS):
+    for _ in range(exit_codes.MAX_FAILED_STARTS_IN_A_ROW):
         assert watch.failure is None
         watch.not_created("w", OSError(number, "the reason"), [ledger(started=one_runs)])
     assert ("the reason" in (watch.failure or "")) is gives_up
@@ -168,7 +168,7 @@ def test_a_worker_is_refused_on_an_alias_without_a_test_database(monkeypatch, se
 def test_processes_get_the_test_databases_and_may_use_no_other(monkeypatch):
     monkeypatch.setitem(connections["other"].settings_dict, "NAME", "real")
     described = django_setup.describe(from_command_line=False)
-    assert [(described.databases["default"]["NAME"],)] == execute("SELECT current_database()")
+    assert [(described.database_settings["default"]["NAME"],)] == execute("SELECT current_database()")
     assert described.forbidden_aliases == ("other",)
 
 

@@ -46,7 +46,7 @@ def test_a_process_starts_without_a_writable_folder(monkeypatch, tmp_path):
 
 def test_the_supervisor_gives_up_if_it_cannot_create_a_process(monkeypatch):
     monkeypatch.setattr(supervisor_module, "SupervisedProcess", mock.Mock(side_effect=PermissionError("the reason")))
-    monkeypatch.setattr(supervisor_module, "FIRST_BACKOFF_SECONDS", 0.001)
+    monkeypatch.setattr(supervisor_module, "FIRST_RESTART_BACKOFF_SECONDS", 0.001)
     starts, wishes = StartFailures(lambda: wishes.ask(ShutdownStage.DRAIN)), ShutdownRequests()
     plan = WorkerPlan(process=process_plan(), name="w", processes=2)
     with closing(wishes):
@@ -212,7 +212,7 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
 @pytest.mark.release
 def test_shutdown_requests_are_obeyed_during_the_restart_delay(monkeypatch):
     # These waits outlast the test, so only the request can end them.
-    for name in ("FIRST_BACKOFF_SECONDS", "MAX_BACKOFF_SECONDS", "MAX_WAIT_SECONDS"):
+    for name in ("FIRST_RESTART_BACKOFF_SECONDS", "MAX_RESTART_BACKOFF_SECONDS", "MAX_MAIN_LOOP_WAIT_SECONDS"):
         monkeypatch.setattr(supervisor_module, name, 600.0)
     with running("cannot_start") as run:
         until(lambda: run.ends)
@@ -235,7 +235,7 @@ def test_a_database_that_is_away_is_tried_again_until_it_is_back():
 
 
 def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch):
-    monkeypatch.setattr(supervisor_module, "FINAL_REPAIR_SECONDS", 0.5)
+    monkeypatch.setattr(supervisor_module, "REPAIR_WAIT_AT_EXIT_SECONDS", 0.5)
     given_up = []
 
     def receiver(**said):
@@ -280,7 +280,7 @@ def test_a_burst_ends_when_its_processes_do_and_says_whether_runs_failed(answer,
 
 
 def test_a_burst_that_cannot_start_gives_up(monkeypatch):
-    monkeypatch.setattr(supervisor_module, "MAX_BURST_FAILURES", 2)
+    monkeypatch.setattr(supervisor_module, "MAX_BURST_FAILURES_IN_A_ROW", 2)
     monkeypatch.setattr(supervisor_module, "HEALTHY_AFTER_SECONDS", float("inf"))  # A busy machine starts slowly.
     with running("cannot_start", burst=True) as run:
         assert run.wait() == 1
@@ -333,13 +333,13 @@ def test_the_watchdog_does_not_kill_a_process_that_exits_slowly(tmp_path):
 
 def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(monkeypatch):
     """Its threads run while their stacks are told: by a thread that holds the GIL, not by a signal."""
-    monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 600.0)  # The busy process may answer late.
+    monkeypatch.setattr(watchdog, "WAIT_PER_STACKS_REQUEST_SECONDS", 600.0)  # The busy process may answer late.
     with running("silent", lease=1.0, beat=0.3) as run:
         child = run.child()
         demanded = []
         child.force_stack_dump = lambda: demanded.append(True)
         until(lambda: b"a_job_in_python" in child.stacks)
-        monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 0.0)
+        monkeypatch.setattr(watchdog, "WAIT_PER_STACKS_REQUEST_SECONDS", 0.0)
         run.wishes.poke()
         until(lambda: run.stalls)
         assert child.exit_code() is None

@@ -66,7 +66,7 @@ def pool() -> str:
     plan = stages.Current.plan
     if plan and plan.reload:  # A worker with --reload has no children.
         return THREAD
-    return chosen_pool(plan.given_pool if plan else None)
+    return chosen_pool(plan.pool_option if plan else None)
 
 
 def on_stage(stage: str, name: str) -> None:
@@ -105,7 +105,7 @@ def _start() -> None:
     if plan:
         worker.concurrency = sum(group.threads if pool() == THREAD else group.children for group in plan.queue_groups)
     worker_level = (plan and plan.log_level) or logging.INFO
-    option_level = plan.given_log_level if plan else None  # `-l`
+    option_level = plan.log_level_option if plan else None
     worker.loglevel = option_level or logs.celery_level(worker_level)
 
     patches.install(patches.When.CELERY_WORKER)

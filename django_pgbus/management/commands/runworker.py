@@ -15,7 +15,7 @@ from django_pgbus.conf import POOLS
 from django_pgbus.management import argument_types, celery_options
 from django_pgbus.tasks.lookup import as_worker
 from django_pgbus.worker.config import CELERY_POOLS, WorkerPlan, make_plan
-from django_pgbus.worker.console import LEVELS, log_to_stderr
+from django_pgbus.worker.console import LEVEL_BY_VERBOSITY, log_to_stderr
 from django_pgbus.worker.django_setup import leave_entry_point, use_database
 
 DEFAULT_VERBOSITY: Final = 1
@@ -198,7 +198,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the worker until it stops. After a normal stop this returns, so that a caller of `call_command()` goes on."""
-        log_level = LEVELS[options["verbosity"]]
+        log_level = LEVEL_BY_VERBOSITY[options["verbosity"]]
         if options["verbosity"] == DEFAULT_VERBOSITY:  # Celery's --loglevel applies unless --verbosity says otherwise.
             log_level = options.get("loglevel", log_level)
         log_to_stderr(log_level)
@@ -245,5 +245,5 @@ def _plan_from(options: dict[str, Any], log_level: int) -> WorkerPlan:
         child_max_memory=options.get("child_max_memory"),
         log_level=log_level,
         # Only an explicit -l also sets the level of the loggers that Celery sets up.
-        given_log_level=options.get("loglevel"),
+        log_level_option=options.get("loglevel"),
     )

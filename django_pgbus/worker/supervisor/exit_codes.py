@@ -99,8 +99,8 @@ def exit_reason(
 
 # --- Make `runworker` exit with an error when its worker processes cannot start, instead of restarting them forever
 
-MAX_FAILED_STARTS: Final = 5  # in a row, under one process name
-MAX_CAUSE_CHARACTERS: Final = 1000  # A longer description of a failure is cut off before it is reported.
+MAX_FAILED_STARTS_IN_A_ROW: Final = 5
+MAX_CAUSE_CHARACTERS: Final = 1000
 # The errors with which the system refuses a new process for lack of processes, memory, file descriptors or disk space.
 _SHORTAGE_ERRNOS: Final = {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC}
 # The exit codes of a process that was killed from outside, for example by an operator or for lack of memory.
@@ -131,8 +131,8 @@ class StartFailures:
     """
     Counts failed starts of worker processes and decides when `runworker` gives up.
 
-    - After an exception, it gives up at once if no process has ever started, and otherwise after `MAX_FAILED_STARTS`
-      consecutive failures.
+    - After an exception, it gives up at once if no process has ever started, and otherwise after
+      `MAX_FAILED_STARTS_IN_A_ROW` failures.
     - It also gives up after that many crashes without an exception, or failures to create the process. Once a process
       has started, kills from outside and shortages of resources do not count, because they may pass.
     - If code queries an unreachable database on import, the start is retried for as long as the outage lasts.
@@ -141,7 +141,7 @@ class StartFailures:
     def __init__(self, request_shutdown: Callable[[], object]) -> None:
         self.failure: str | None = None  # the error with which `runworker` exits, once it has given up
         self._request_shutdown = request_shutdown
-        self._failures_in_a_row: Counter[str] = Counter()  # by process name
+        self._failures_in_a_row_by_name: Counter[str] = Counter()
         self._any_has_started = False
 
     @property
@@ -154,7 +154,7 @@ class StartFailures:
         # One process that has got through its start-up shows that the project can be loaded.
         self._any_has_started |= any(map(_has_started, [reported, *others]))
         if _has_started(reported):  # Whatever has ended this process, it was not a failed start.
-            del self._failures_in_a_row[name]  # A `Counter` ignores a missing key.
+            del self._failures_in_a_row_by_name[name]  # A `Counter` ignores a missing key.
             return
 
         if reported.start_error:
@@ -181,8 +181,8 @@ class StartFailures:
             self._count_failure(name, f"{type(error).__name__}: {error}", give_up_at_once=False)
 
     def _count_failure(self, name: str, cause: str, *, give_up_at_once: bool) -> None:
-        self._failures_in_a_row[name] += 1
-        if give_up_at_once or self._failures_in_a_row[name] >= MAX_FAILED_STARTS:
+        self._failures_in_a_row_by_name[name] += 1
+        if give_up_at_once or self._failures_in_a_row_by_name[name] >= MAX_FAILED_STARTS_IN_A_ROW:
             self.give_up(f"Worker process {name} cannot start: {cause}")
 
     def give_up(self, message: str) -> None:

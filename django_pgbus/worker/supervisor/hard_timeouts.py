@@ -27,10 +27,9 @@ from django_pgbus.worker.shared_memory import HardLimit
 from django_pgbus.worker.supervisor.reported_state import TimedOut
 from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
-# The time between checks for jobs past their hard timeout. A job must be overdue in two consecutive checks, which gives
-# its worker process time to enforce the timeout first.
+# A job must be overdue in two consecutive checks, which gives its worker process time to enforce the timeout first.
 CHECK_INTERVAL_SECONDS: Final = 1.0
-STACK_DUMP_SECONDS: Final = 0.2  # how long a process has to write its stack traces before it is killed
+STACK_DUMP_WAIT_SECONDS: Final = 0.2
 # The most extra time that an overdue job gets while it waits for the GIL. There is a limit because the job itself may
 # have started the thread that holds the GIL.
 MAX_GIL_WAIT_SECONDS: Final = 600.0
@@ -62,7 +61,7 @@ class HardTimeoutMonitor:
     def __init__(self, supervised: SupervisedProcess) -> None:
         self._supervised = supervised
         self._next_check_at = 0.0
-        self._last_readings: dict[HardLimit, ThreadUsage] = {}  # for each run that was overdue at the last check
+        self._readings_of_overdue_runs: dict[HardLimit, ThreadUsage] = {}
         self._run_to_kill: HardLimit | None = None
 
     def check(self, now: float) -> float:
@@ -83,7 +82,7 @@ class HardTimeoutMonitor:
         if stuck_run is not None:
             # Leave the kill to an early next check, so that the log can show where the run was stuck.
             self._run_to_kill = stuck_run
-            self._next_check_at = now + STACK_DUMP_SECONDS
+            self._next_check_at = now + STACK_DUMP_WAIT_SECONDS
             self._supervised.stacks.clear()  # Drop any earlier dump. The main loop reads the new one into this buffer.
             self._supervised.force_stack_dump()
         return self._next_check_at
@@ -92,18 +91,18 @@ class HardTimeoutMonitor:
         """Return the stuck run that is most likely to block the process, or None if no run is stuck."""
         supervised = self._supervised
         overdue = supervised.vitals.overdue(now)
-        earlier_readings = self._last_readings
-        self._last_readings = {}
+        earlier_readings = self._readings_of_overdue_runs
+        self._readings_of_overdue_runs = {}
         # Do not kill a suspended process: it may be in a debugger, and its leases expire anyway.
         if not overdue or supervised.is_suspended:
             return None
 
         # Measure what each run's thread has done since the last check. A run that was not yet overdue then is left to
         # the next check, which also gives its process time to enforce the timeout itself.
-        self._last_readings = {run: usage_of(supervised.pid, run.thread) for run in overdue}
+        self._readings_of_overdue_runs = {run: usage_of(supervised.pid, run.native_thread_id) for run in overdue}
         usages = {
             run: reading.since(earlier_readings[run])
-            for run, reading in self._last_readings.items()
+            for run, reading in self._readings_of_overdue_runs.items()
             if run in earlier_readings
         }
 

@@ -43,8 +43,8 @@ from django_pgbus.worker.supervisor import process_group
 
 # The supervisor's main loop waits for each fork, so this is shorter than in the process pool.
 FORK_TIMEOUT_SECONDS: Final = 5.0
-POLL_SECONDS: Final = 0.002  # the time between checks for the exit of the intermediate process
-MAX_DESCRIPTORS: Final = 64  # the most pipes and shared arrays among the arguments of a worker process
+INTERMEDIATE_EXIT_POLL_SECONDS: Final = 0.002
+MAX_DESCRIPTORS_IN_ARGUMENTS: Final = 64
 
 
 class Adopted:
@@ -137,7 +137,7 @@ class Preloader:
         while intermediate.exitcode is None:
             if self._template.is_lost or time.monotonic() > deadline:
                 raise TimeoutError  # `start()` then abandons preloading.
-            time.sleep(POLL_SECONDS)
+            time.sleep(INTERMEDIATE_EXIT_POLL_SECONDS)
 
         if not channel.poll(max(0.0, deadline - time.monotonic())):
             raise TimeoutError
@@ -182,9 +182,8 @@ def _run_forked(channel: Connection) -> None:
     except (EOFError, ConnectionError):  # The supervisor has rejected this fork, or has died.
         os._exit(0)
 
-    # A worker process stops when its parent exits. `multiprocessing` takes the template for the parent, so name the
-    # supervisor instead.
-    reports.Adoption.parent = reports.Parent(sentinel=channel.fileno(), pid=supervisor_pid)
+    # A worker process stops when its parent exits. `multiprocessing` does not know that the supervisor has adopted it.
+    reports.PreloadedProcess.supervisor = reports.Parent(sentinel=channel.fileno(), pid=supervisor_pid)
     # The fork may have copied the supervisor's `ShutdownRequests` with its pipe, and this process needs its own.
     shutdown_requests.cache_clear()
     # The template blocks the stop signals, and its forks inherit that.
@@ -230,7 +229,7 @@ def _send(channel: Connection, value: object) -> None:
 def _receive(channel: Connection) -> Any:
     """Return the value that `_send()` has sent: first its file descriptors, with one byte, and then its pickle."""
     with _as_socket(channel) as carrier:
-        _byte, descriptors, _flags, _address = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS)
+        _byte, descriptors, _flags, _address = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS_IN_ARGUMENTS)
 
     class Unpickler(pickle.Unpickler):
         def persistent_load(self, description: Any) -> SharedArray | Connection:

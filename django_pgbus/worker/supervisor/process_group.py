@@ -31,7 +31,7 @@ from typing import Final
 RLIMIT_LOCKS: Final = 10  # Linux's number for this limit, which Python's resource module does not define
 # How long to wait for killed programs to exit. One that takes longer is stuck in the kernel and runs no more code.
 EXIT_WAIT_SECONDS: Final = 1.0
-POLL_SECONDS: Final = 0.002  # the time between checks for their exit
+EXIT_POLL_SECONDS: Final = 0.002
 ORDERLY: Final = "orderly"  # what a worker process writes to its guard before an orderly exit
 
 # The guard's shell script. Its standard input is a pipe from the worker process, and its arguments are a command.
@@ -128,7 +128,7 @@ def end_programs(group: int, marker: int | None) -> None:
     """
     deadline = time.monotonic() + EXIT_WAIT_SECONDS
     while _kill_all(group, marker) and time.monotonic() < deadline:  # Repeat, since a process may have forked.
-        time.sleep(POLL_SECONDS)
+        time.sleep(EXIT_POLL_SECONDS)
 
     # Without /proc, the loop has found nothing. This call comes last because it also kills the guard, which is in the
     # group and may be the caller.

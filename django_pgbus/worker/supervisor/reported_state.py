@@ -81,7 +81,7 @@ class ReportedState:
         self.timed_out: TimedOut | None = None  # `hard_timeouts.py` sets this too, for a process that it kills.
         self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
         self.failure: str | None = None  # why the process cannot run jobs, such as a thread that has died
-        self.suspect_ids: set[int] = set()  # the jobs that were running on an event loop when it died
+        self.job_ids_on_dead_loop: set[int] = set()
 
         # What the supervisor passes on to later processes.
         self.has_stored_subscriptions = False
@@ -97,7 +97,7 @@ class ReportedState:
             "state": self._on_state,
             "recycling": self._on_recycling,
             "failing": self._on_failing,
-            "suspects": self.suspect_ids.update,
+            "suspects": self.job_ids_on_dead_loop.update,
             "leaving": self._on_leaving,
             "declared": self._on_declared,
             "process_task": self.tasks_needing_pool.add,

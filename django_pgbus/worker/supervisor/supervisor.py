@@ -34,7 +34,7 @@ from django_pgbus.postgres import idle_transactions
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import (
-    MAX_FAILED_STARTS,
+    MAX_FAILED_STARTS_IN_A_ROW,
     SOME_FAILED,
     ExitReason,
     StartFailures,
@@ -50,7 +50,7 @@ from django_pgbus.worker.supervisor.reported_state import ReportedState
 from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.worker_process import MAIN, SupervisedProcess
 
-MAX_WAIT_SECONDS: Final = 1.0  # The main loop runs at least this often.
+MAX_MAIN_LOOP_WAIT_SECONDS: Final = 1.0
 # If an iteration of the main loop takes longer than this, the supervisor itself was suspended. The lack of reports from
 # worker processes during that time then does not mean that they have stalled.
 SUSPENDED_AFTER_SECONDS: Final = 5.0
@@ -58,20 +58,19 @@ SUSPENDED_AFTER_SECONDS: Final = 5.0
 # How long a process has after its grace period to cancel its jobs and exit, before it is killed. With the default grace
 # period, that leaves five seconds to requeue its jobs before the SIGKILL that many platforms send after 30 seconds.
 SHUTDOWN_MARGIN_SECONDS: Final = 5.0
-FINAL_REPAIR_SECONDS: Final = 10.0  # how long the exiting supervisor keeps trying to requeue unfinished jobs
-REPAIR_AFTER_KILL_SECONDS: Final = 1.0  # the same after a third stop signal
-REPAIR_THREAD_EXIT_SECONDS: Final = 1.0  # how long it then waits for a try that is still in progress
-REPAIR_WAIT_SECONDS: Final = 5.0  # how long a new process waits for its predecessor's jobs to be requeued
+REPAIR_WAIT_AT_EXIT_SECONDS: Final = 10.0
+REPAIR_WAIT_AFTER_THIRD_SIGNAL_SECONDS: Final = 1.0
+REPAIR_THREAD_JOIN_SECONDS: Final = 1.0
+REPAIR_WAIT_BEFORE_RESTART_SECONDS: Final = 5.0
 
-# The delay before a failed process is replaced grows from the first value to the second.
-FIRST_BACKOFF_SECONDS: Final = 0.25
-MAX_BACKOFF_SECONDS: Final = 10.0
+FIRST_RESTART_BACKOFF_SECONDS: Final = 0.25
+MAX_RESTART_BACKOFF_SECONDS: Final = 10.0
 HEALTHY_AFTER_SECONDS: Final = 10.0  # a process that ran this long resets the restart backoff
 # The same for a process whose thread failed. It allows for the tries to start the thread, and for the default grace period.
 HEALTHY_THREADS_AFTER_SECONDS: Final = 60.0
 # A process that exits this soon, and has done no job, is replaced with a backoff even if it has not crashed.
 QUICK_EXIT_SECONDS: Final = 1.0
-MAX_BURST_FAILURES: Final = 5  # consecutive failed starts after which a --burst worker gives up
+MAX_BURST_FAILURES_IN_A_ROW: Final = 5
 
 # How many recycled processes of one seat may drain beside the current one. If that is recycled too, it is replaced
 # only when one of them exits. Otherwise long jobs could multiply the memory and the connections without limit.
@@ -92,12 +91,12 @@ class Seat:
         # The next process.
         self.failures_in_a_row = 0
         self.start_at: float | None = 0.0  # None if the seat is to stay empty, as at the end of a burst
-        self.repair: Repair | None = None  # the cleanup after an earlier process, for which the next one waits
+        self.awaited_repair: Repair | None = None
 
         # The recycled processes that have been replaced and are finishing their jobs.
         self.draining: tuple[Seat, ...] = ()  # a copy of this seat for each of them
         self.is_replaced = False  # True only in those copies, so that `/ready` does not fail because they drain.
-        self.drained_at = float("-inf")  # A burst does not end with a process that began before this time.
+        self.last_drain_ended_at = float("-inf")
 
     def replace_if_recycling(self, now: float) -> None:
         """If the current process has asked to be replaced, let it drain in a copy of this seat, and plan a start."""
@@ -136,16 +135,16 @@ class Seat:
         """Return when to start a new process, or None if one is running or no replacement is planned."""
         if self.supervised is not None or self.start_at is None:
             return None
-        if self.repair is None or self.repair.has_first_try_ended:
+        if self.awaited_repair is None or self.awaited_repair.has_first_try_ended:
             return self.start_at
         # The last process's jobs are still being requeued. Wait, so that the new process finds them in their queues, but
         # not for long, because the database connection may hang.
-        return max(self.start_at, self.repair.created_at + REPAIR_WAIT_SECONDS)
+        return max(self.start_at, self.awaited_repair.created_at + REPAIR_WAIT_BEFORE_RESTART_SECONDS)
 
     def count_failure(self, *, after_healthy_process: bool = False) -> float:
         """Count a failed process, and return the seconds until the next start. They grow with each failure in a row."""
         self.failures_in_a_row = 1 if after_healthy_process else self.failures_in_a_row + 1
-        return backoff(self.failures_in_a_row, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
+        return backoff(self.failures_in_a_row, first=FIRST_RESTART_BACKOFF_SECONDS, longest=MAX_RESTART_BACKOFF_SECONDS)
 
 
 class Supervisor:
@@ -165,7 +164,7 @@ class Supervisor:
         """
         Prepare the supervisor. No process starts before `run()`.
 
-        shutdown: the source of stop requests. The caller installs its signal handlers.
+        shutdown: the caller installs its signal handlers.
         start_failures: decides when to give up on processes that cannot start. A test may omit it to retry forever.
         preloader: forks the processes under `--preload`. Without it, they are spawned.
         main: the path of the function that each process runs.
@@ -191,7 +190,7 @@ class Supervisor:
         self._tasks_needing_pool = plan.process.process_tasks
 
         self._monitors_due_at = float("inf")
-        self._grace_ends_at = float("inf")  # infinite until a shutdown begins
+        self._grace_ends_at = float("inf")
         self._final_repairs_end_at: float | None = None  # set once only repairs keep the supervisor from exiting
         # Infinite at first, so that /live succeeds while `runworker` waits for migrations.
         self._last_iteration_at = float("inf")
@@ -215,9 +214,10 @@ class Supervisor:
                 supervised.ask(ShutdownStage.DRAIN)
             raise
         finally:
+            # The time for repairs is over. A try that still succeeds during `finish()` does not lower this count.
             jobs_not_requeued = self._repairs.jobs_to_requeue
             self._renewer.stop()
-            self._repairs.finish(REPAIR_THREAD_EXIT_SECONDS)
+            self._repairs.finish(REPAIR_THREAD_JOIN_SECONDS)
 
         if jobs_not_requeued:  # They will run again after their leases have expired.
             signals.repair_failed.send_robust(type(self), worker=self.id, count=jobs_not_requeued, exception=None)
@@ -245,13 +245,13 @@ class Supervisor:
         # Only repairs are left. The database may be unreachable, so they get a limited time from this point.
         now = time.monotonic()
         if self._final_repairs_end_at is None:
-            self._final_repairs_end_at = now + FINAL_REPAIR_SECONDS
+            self._final_repairs_end_at = now + REPAIR_WAIT_AT_EXIT_SECONDS
         exit_at = self._final_repairs_end_at
 
         # After a third stop signal, wait only briefly. Look at the request and not at `self.stage`, which also becomes
         # KILL when the grace period has run out.
         if self._shutdown.stage == ShutdownStage.KILL:
-            exit_at -= FINAL_REPAIR_SECONDS - REPAIR_AFTER_KILL_SECONDS
+            exit_at -= REPAIR_WAIT_AT_EXIT_SECONDS - REPAIR_WAIT_AFTER_THIRD_SIGNAL_SECONDS
         return now >= exit_at
 
     def _iterate(self) -> None:
@@ -286,7 +286,7 @@ class Supervisor:
         # their silence from now. Otherwise the watchdogs would report them all as stalled.
         if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
             for supervised in self._all_supervised():
-                supervised.reported_at = now
+                supervised.state_reported_at = now
         self._last_iteration_at = now
 
     def _run_monitors(self, now: float) -> None:
@@ -307,7 +307,7 @@ class Supervisor:
 
     def _seconds_to_wait(self, now: float) -> float:
         """Return the seconds until the main loop has something to do, even if no report or signal arrives."""
-        deadlines = [now + MAX_WAIT_SECONDS, self._monitors_due_at]
+        deadlines = [now + MAX_MAIN_LOOP_WAIT_SECONDS, self._monitors_due_at]
 
         for supervised in self._all_supervised():
             # To save CPU time, a process's reports do not wake the loop for a while after each read. When that pause
@@ -354,7 +354,7 @@ class Supervisor:
 
         seat.supervised = supervised
         seat.watchdog = Watchdog(supervised, self.plan.process.lease)
-        seat.repair = None  # The last process's repair may go on, but no start waits for it any longer.
+        seat.awaited_repair = None  # The last process's repair may go on, but no start waits for it any longer.
         seat.monitors = (
             seat.watchdog,
             Pinger(supervised, heartbeat_interval=self.plan.process.beat, renew=self._renew),
@@ -459,15 +459,15 @@ class Supervisor:
         # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
         if not is_orderly:
-            seat.repair = Repair(
+            seat.awaited_repair = Repair(
                 exit_reason=reason,
                 worker=supervised.id,
                 held=held_jobs,
                 timed_out=reported.timed_out,
-                suspect_ids=reported.suspect_ids,
+                job_ids_on_dead_loop=reported.job_ids_on_dead_loop,
                 last_claimed_at=reported.last_claimed_at,
             )
-            self._repairs.submit(seat.repair)
+            self._repairs.submit(seat.awaited_repair)
 
         if self.plan.process.burst:
             self._burst_has_failures |= _had_failures(reported, exit_code, reason)
@@ -491,7 +491,7 @@ class Supervisor:
 
     def _forget_drained(self, seat: Seat, supervised: SupervisedProcess, now: float) -> None:
         seat.draining = tuple(old for old in seat.draining if old.supervised is not supervised)
-        seat.drained_at = now
+        seat.last_drain_ended_at = now
 
         # Say this is a --burst run, and the replacement has found the queues empty and exited, so no start is planned.
         # The process that drained may have left more work since, so start another one.
@@ -511,7 +511,7 @@ class Supervisor:
 
             # `ended()` counts only processes that never started. It is just as hopeless if they do start, but a thread
             # that they need fails every time.
-            if reason is ExitReason.FAILED and seat.failures_in_a_row >= MAX_FAILED_STARTS:
+            if reason is ExitReason.FAILED and seat.failures_in_a_row >= MAX_FAILED_STARTS_IN_A_ROW:
                 self._start_failures.give_up(
                     f"Worker process {seat.name} cannot run jobs: {supervised.reported.failure}"
                 )
@@ -530,7 +530,7 @@ class Supervisor:
         if self.plan.process.burst and reason is ExitReason.DONE:
             # The process found its queues empty, which ends the burst. But if a recycled process was draining beside it,
             # that one's last jobs may have enqueued more jobs too late for it. Then look once more.
-            ran_beside_draining_process = supervised.started_at < seat.drained_at
+            ran_beside_draining_process = supervised.started_at < seat.last_drain_ended_at
             return 0.0 if ran_beside_draining_process else None
 
         lifetime = now - supervised.started_at
@@ -548,7 +548,7 @@ class Supervisor:
             return 0.0
 
         delay = seat.count_failure(after_healthy_process=was_healthy)
-        if self.plan.process.burst and seat.failures_in_a_row >= MAX_BURST_FAILURES:
+        if self.plan.process.burst and seat.failures_in_a_row >= MAX_BURST_FAILURES_IN_A_ROW:
             return None  # A burst must end, even if its processes keep failing.
         return delay
 

@@ -19,8 +19,8 @@ from typing import Final
 from django_pgbus import signals
 from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
-STARTUP_SECONDS: Final = 60.0  # time allowed for imports before the first heartbeat
-STACK_DUMP_SECONDS: Final = 0.5  # how long to wait for the stack traces after each of the two requests
+STARTUP_SILENCE_SECONDS: Final = 60.0
+WAIT_PER_STACKS_REQUEST_SECONDS: Final = 0.5
 
 
 class Watchdog:
@@ -30,7 +30,7 @@ class Watchdog:
         self._supervised = supervised
         self._lease = lease
         self._stacks_requested_at: float | None = None  # None while the heartbeats arrive in time
-        self._has_forced_dump = False  # during the current silence
+        self._has_forced_dump = False
         self.stalled = False  # This is set only once the wait for the stack traces is over.
 
     def check(self, now: float) -> float | None:
@@ -42,12 +42,12 @@ class Watchdog:
         supervised = self._supervised
         # A starting process must import the project before its first heartbeat, which may take longer than a lease.
         is_starting = supervised.reported.phase == "starting"
-        allowed_silence = max(self._lease, STARTUP_SECONDS) if is_starting else self._lease
-        silence = now - supervised.reported_at
+        allowed_silence = max(self._lease, STARTUP_SILENCE_SECONDS) if is_starting else self._lease
+        silence = now - supervised.state_reported_at
 
         if silence <= allowed_silence:
             self._on_responsive(silence)
-            return supervised.reported_at + allowed_silence
+            return supervised.state_reported_at + allowed_silence
 
         if self.stalled:  # Each stall is reported only once.
             return None
@@ -90,8 +90,8 @@ class Watchdog:
         if self._stacks_requested_at is None:
             self._stacks_requested_at = now
             supervised.ask_for_stacks()
-        if now < self._stacks_requested_at + STACK_DUMP_SECONDS:
-            return self._stacks_requested_at + STACK_DUMP_SECONDS
+        if now < self._stacks_requested_at + WAIT_PER_STACKS_REQUEST_SECONDS:
+            return self._stacks_requested_at + WAIT_PER_STACKS_REQUEST_SECONDS
 
         # If nothing has come, send the signal, but only once. The process installs the handler just before its first
         # report, and until then the signal would kill it.
@@ -100,5 +100,5 @@ class Watchdog:
             self._has_forced_dump = True
             supervised.force_stack_dump()
             self._stacks_requested_at = now
-            return now + STACK_DUMP_SECONDS
+            return now + WAIT_PER_STACKS_REQUEST_SECONDS
         return None

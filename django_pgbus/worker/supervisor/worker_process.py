@@ -59,8 +59,8 @@ DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2  # makes faulthandler write the stack
 # process without a handler ignores SIGURG.
 PING_SIGNAL: Final = signal.SIGURG
 STACKS_REQUEST: Final = b"?"  # Any single byte would do.
-EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
-MAX_STACKS_BYTES: Final = 1 << 16  # Once this much of a dump has been kept, the rest is dropped.
+INTERPRETER_EXIT_TIMEOUT_SECONDS: Final = 10.0
+MAX_KEPT_STACKS_BYTES: Final = 1 << 16
 MAX_ECHO_BYTES: Final = 1 << 16  # the default size of a pipe on Linux, so that one read empties it
 
 _SIGNAL_FOR_STAGE: Final = {
@@ -86,8 +86,8 @@ class SupervisedProcess:
         self.requested_stage = ShutdownStage.RUN
         self.is_killed_for_shutdown = False
         self.started_at = time.monotonic()
-        self.reported_at = self.started_at  # Only state reports count, and not those about jobs.
-        self.heartbeat_at = self.started_at  # Only successful heartbeats count.
+        self.state_reported_at = self.started_at
+        self.successful_heartbeat_at = self.started_at
         self.stacks = bytearray()  # the stack traces that the process has sent since they were last requested
         self.sentinel_fired = False
 
@@ -156,9 +156,9 @@ class SupervisedProcess:
         # The heartbeat thread reports the state even if it could not reach the database. Such a report shows that the
         # process is alive, but not that its leases were renewed.
         if self.reported.state_report_count != state_reports_before:
-            self.reported_at = time.monotonic()
+            self.state_reported_at = time.monotonic()
             if not self.reported.has_heartbeat_failed:
-                self.heartbeat_at = self.reported_at
+                self.successful_heartbeat_at = self.state_reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
         self.pacing.on_read(new_bytes, time.monotonic(), has_had_work=self.reported.has_had_work)
@@ -271,7 +271,7 @@ class SupervisedProcess:
 
     def _read_stacks(self) -> None:
         try:
-            chunk = os.read(self._stacks.fileno(), MAX_STACKS_BYTES)
+            chunk = os.read(self._stacks.fileno(), MAX_KEPT_STACKS_BYTES)
         except BlockingIOError:
             return
         except ConnectionResetError:  # The process exited without reading the request for its stacks.
@@ -279,7 +279,7 @@ class SupervisedProcess:
 
         if not chunk:  # The process has closed its end.
             self._stacks.close()
-        elif len(self.stacks) < MAX_STACKS_BYTES:  # The rest of a huge dump is read, but dropped.
+        elif len(self.stacks) < MAX_KEPT_STACKS_BYTES:  # The rest of a huge dump is read, but dropped.
             self.stacks += chunk
 
 
@@ -377,7 +377,7 @@ def _serve_stack_dumps(stacks: Connection) -> None:
 
 def _exit_within_timeout(code: int) -> None:
     # The normal shutdown runs the `atexit` hooks and waits for the threads that jobs have left behind, so it may hang.
-    timer = threading.Timer(EXIT_TIMEOUT_SECONDS, exit_now, [code])
+    timer = threading.Timer(INTERPRETER_EXIT_TIMEOUT_SECONDS, exit_now, [code])
     timer.daemon = True
     timer.start()
     sys.exit(code)

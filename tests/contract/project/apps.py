@@ -64,7 +64,8 @@ class ContractConfig(AppConfig):
         from django_pgbus.worker.supervisor import supervisor
         from tests.contract.project import celery_signals  # noqa: F401
 
-        supervisor.MAX_BACKOFF_SECONDS = supervisor.FIRST_BACKOFF_SECONDS  # The cells crash one worker many times.
+        # The cells crash one worker many times.
+        supervisor.MAX_RESTART_BACKOFF_SECONDS = supervisor.FIRST_RESTART_BACKOFF_SECONDS
         logging.basicConfig(level=logging.INFO, handlers=[logging.StreamHandler(), JournalHandler()])
         task_signals.task_finished.connect(on_task_finished)
         for name in SIGNALS:

@@ -46,7 +46,7 @@ class FailingThreadsConfig(AppConfig):
         from django_pgbus.worker.pools import child, processes, threads
         from django_pgbus.worker.supervisor import supervisor
 
-        supervisor.MAX_FAILED_STARTS = 2
+        supervisor.MAX_FAILED_STARTS_IN_A_ROW = 2
         thread_health.START_PATIENCE_SECONDS = 0.0 if Path("impatient").exists() else 600.0
         processes.STALLED_SECONDS = 0.0
         asyncio.new_event_loop = Breakable
