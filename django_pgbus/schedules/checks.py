@@ -26,7 +26,7 @@ DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
 def check_recurring() -> Iterator[CheckMessage]:
     """Yield a warning for each @recurring task that workers could not enqueue."""
     for name, declaration in sorted(registry.declarations.items()):
-        if declaration.task is None:  # A feature, such as the support for Celery, has declared it and checks it.
+        if declaration.task is None:  # It is an entry of `beat_schedule`, which the support for Celery checks.
             continue
         try:
             checked_path(declaration.task)

@@ -60,7 +60,7 @@ def find_ahead(now: datetime | None = None, limit: int = stats.MAX_ROWS) -> list
 
 
 def _longest_correct_wait(row: Any, now: datetime) -> timedelta:
-    if row.is_retry:  # Firing has failed, and has postponed the schedule.
+    if row.is_retry:  # Firing has failed, so the schedule is due at its next try rather than at a slot.
         return RETRY_AFTER_ERROR
     timing = Timing(cron=row.cron, every=row.every, timezone=row.timezone)
     return timing.every or timing.next_slot(now) - now
@@ -111,7 +111,8 @@ def _first_unfired_slot(schedule: StoredSchedule, now: datetime) -> datetime:
     timing = schedule.definition.timing
     after = now
     if timing.cron and schedule.last_slot is not None and schedule.last_slot <= now:
-        # A host with other time zone data may have fired what this host takes for the next slot.
+        # A host with other time zone data may have fired the last slot earlier than this host would. Pass over the
+        # slots shortly after it, or the same slot would run twice.
         after = max(now, schedule.last_slot + MAX_ZONE_DISAGREEMENT)
     future_slot = schedule.history.first_unfired(timing, timing.next_slot(after))
     # A schedule that waits for a retry keeps the earlier slot that it failed to enqueue.

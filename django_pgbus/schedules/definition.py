@@ -1,4 +1,9 @@
-"""A schedule as a user declares it, validated before any SQL."""
+"""
+A schedule as a user declares it, validated before any SQL.
+
+A *sender* is a function that enqueues a schedule's jobs in place of a task backend. Only the support for Celery has one
+(`contrib/celery/schedules.py`). It sends the entries of `beat_schedule` through Celery, if CELERY_BEAT is set.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +36,7 @@ class Target:
     """
     The task that a schedule enqueues. An option is None where the task's own value applies.
 
-    `backend` is an alias in TASKS, or the `BACKEND` of a feature's `schedules` module, which then enqueues the jobs.
+    `backend` is an alias in TASKS, or "Celery beat" for a schedule that has a sender.
     """
 
     path: str
@@ -56,13 +61,13 @@ class Target:
         return self.apply(self.find())
 
     def find(self) -> AnyTask:
-        """Import the task. A feature may send a task that only other workers have, and then gets a placeholder."""
-        if self.sender():
+        """Import the task. Raises whatever importing it raises."""
+        if self.sender():  # Celery can send a task by name that only other workers have, so a placeholder suffices.
             return task_at(self.path) or missing_task(self.path)
         return find_task(self.path)
 
     def sender(self) -> Callable[[Definition, datetime], AnyTaskResult | None] | None:
-        """Return the function with which a feature enqueues the job of a slot, or None for an ordinary task."""
+        """Return the sender that `backend` names, or None for an ordinary task. A sender is called once for each slot."""
         if not self.backend:
             return None
         modules = features.modules("schedules")
@@ -70,7 +75,9 @@ class Target:
 
     def apply(self, task: AnyTask) -> AnyTask:
         """Return the task with these options. Raises an error if its backend refuses them."""
-        if self.sender():  # `backend` names the feature, and is no alias that using() would accept.
+        if self.sender():
+            # "Celery beat" is no alias that using() would accept. The queue and priority are not needed either, because
+            # the sender passes Celery the options of the `beat_schedule` entry.
             return task
         options: dict[str, Any] = {"backend": self.backend, "queue_name": self.queue, "priority": self.priority}
         return task.using(**{name: value for name, value in options.items() if value is not None})
@@ -121,6 +128,7 @@ def check_task(task: object) -> None:
         )
     if task.run_after is not None:
         raise InvalidSchedule("A scheduled task runs at its slots. Remove run_after from using().", field="task")
+    # `overridden` names the pgbus options that using() has changed. A schedule stores only a backend, queue and priority.
     if overridden := getattr(task, "overridden", ()):
         raise InvalidSchedule(
             f"A schedule does not store {overridden[0]}. Remove it from using(), and pass it to @task instead.",

@@ -49,8 +49,8 @@ class CodeVersion:
         digest = hashlib.sha256(repr([astuple(definition) for definition in self.definitions]).encode())
         self.fingerprint = digest.hexdigest()[:32]
         self._lease = timedelta(seconds=lease_seconds)
-        # Whether the last sync() kept a newer definition only because PostgreSQL has just started. A worker with `--burst`
-        # then syncs again instead of exiting.
+        # Whether the last sync() kept the definition of an expired newer version, whose workers may still be reconnecting
+        # after an outage. A worker with `--burst` then syncs again instead of exiting.
         self.awaits_roll_back = False
 
     def sync(self, *, may_roll_back: bool = True, lock_timeout: str | None = LOCK_TIMEOUT) -> bool:
@@ -67,6 +67,7 @@ class CodeVersion:
         if not self.definitions:
             return True
         listing_row_count = sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared
+        # A row lists this version only while it has this code's definition, so if all do, nothing needs to be written.
         if listing_row_count == len(self.definitions):
             return True
         unchanged_rows, changed_definitions = self._compare()
@@ -108,7 +109,8 @@ class CodeVersion:
         row_names = [stored_name(definition.name) for definition in self.definitions]
         definitions = []
         for definition, row_name in zip(self.definitions, row_names, strict=True):
-            # Two schedules that descend from one cannot share its row, so each keeps its own name.
+            # The schedule of a renamed task keeps the row with its old name. If two schedules have the same old name, they
+            # cannot share that row, so each uses its own name.
             takes_old_row = row_name != definition.name and row_names.count(row_name) == 1
             definitions.append(replace(definition, name=row_name) if takes_old_row else definition)
         return definitions
@@ -125,7 +127,8 @@ class CodeVersion:
         if row.definition == definition:  # Workers of all these versions may fire the row.
             declared_by = sorted({self.fingerprint, *(version.fingerprint for version in versions)})
         elif any(version.is_alive or not may_roll_back for version in newer_versions):
-            # The newer definition stays. A version that nobody renews counts as alive only just after PostgreSQL's start.
+            # The newer definition stays. If its lease has expired (not `is_renewed`), it stays only for one lease after a
+            # reconnect or PostgreSQL's start, because its workers could not renew it during the outage.
             if not any(version.is_renewed for version in newer_versions):
                 self.awaits_roll_back = True
             return

@@ -57,7 +57,7 @@ MAX_JOBS: Final = 2000  # Jobs per transaction. The schedule that reaches this l
 MAX_PLANNING_SECONDS: Final = 0.5
 RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
 RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
-EXCLUDE_TASK_SECONDS: Final = 60.0
+EXCLUDE_TASK_SECONDS: Final = 60.0  # How long a process ignores the schedules of a task that it failed to import.
 
 
 @dataclass(slots=True, kw_only=True)
@@ -83,6 +83,7 @@ class _Due:
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
+        """The slots that the `missed` policy has chosen, without those that the `overlap` policy skips."""
         if self.stored.definition.overlap != "skip":
             return self.slots.to_enqueue
         if self.unfinished_job_id:
@@ -90,7 +91,7 @@ class _Due:
         return self.slots.to_enqueue[:1]  # The jobs of later slots would overlap with the first one's.
 
     def new_jobs(self) -> Iterator[tuple[datetime, AnyTaskResult]]:
-        """Yield (slot, result). A slot has no job if a rule has refused it, or if the feature that sends it stored none."""
+        """Yield (slot, result). A slot has no job if a rule has refused it, or if Celery sent it and stored none (None)."""
         for slot, outcome in zip(self.to_enqueue, self.outcomes, strict=True):
             if outcome is not None and not isinstance(outcome, Exception):
                 yield slot, outcome
@@ -206,8 +207,8 @@ class _Batch:
             with transaction.atomic(using=database()), bounded():
                 outcomes = iter(jobs.enqueue_slots(task, slots))
                 if not only_django_listens(task_enqueued):
-                    # Check deferred constraints now. If a signal receiver violated one, the commit would otherwise fail
-                    # for all schedules in this transaction.
+                    # The project has a receiver of its own, which may have violated a deferred constraint. Check that
+                    # now, because the commit would otherwise fail for all schedules in this transaction.
                     connections[database()].check_constraints()
         except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
             # The lost connection may be one that the project's code opened to another database, so check ours.
@@ -305,7 +306,8 @@ def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
     missed_before_period = None
     if fired_period := stored.history.latest_period_between(first_slot, now):
         period_start, period_end = fired_period
-        # Catch up only from the end of that period. The slots before it may be those of a clock that was behind.
+        # A clock that was behind leaves `next_slot` far in the past, so the slots before the fired period may never have
+        # been due. Record them as missed, and catch up only from the end of that period.
         if first_slot < period_start:
             missed_before_period = SlotRange(first=first_slot, last=period_start - TICK, count=None)
         first_slot = timing.next_slot(period_end)
@@ -335,9 +337,10 @@ def _skips_of(due: _Due) -> list[Skip]:
             skip(slot, "not_unique", job_id=int(outcome.holder) if outcome.holder else None)
         elif isinstance(outcome, ConcurrencyLimitExceeded):
             skip(slot, "concurrency_limit")
-        elif outcome is not None:
+        elif outcome is not None:  # None is a Celery beat entry that got no job, which is not recorded as a skip.
             last_job_id = int(outcome.id)
-    # With overlap="skip", `due.to_enqueue` has only the first of the due slots, or none.
+    # With overlap="skip", at most the first slot was enqueued. The others were skipped because of an unfinished job:
+    # an earlier one, or else the one that was just enqueued.
     for slot in due.slots.to_enqueue[len(due.to_enqueue) :]:
         skip(slot, "overlap", job_id=due.unfinished_job_id or last_job_id)
     return skips

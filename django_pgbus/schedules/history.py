@@ -60,6 +60,7 @@ class History:
         """Return the history in a row of pgbus_schedules, including what workers of 0.2.0 have fired since it was stored."""
         column = json.loads(row.history or "{}")
         periods = [(from_microseconds(first), from_microseconds(last)) for first, last in column.get("periods", ())]
+        # Newer workers write the last job's id to both places, so a difference means that a worker of 0.2.0 has fired.
         if row.last_slot is not None and row.last_job_id != column.get("last_job_id"):
             periods += _periods_of_old_workers(row, periods)
         last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
@@ -81,7 +82,7 @@ class History:
         return slot
 
     def latest_period_between(self, next_slot: datetime, now: datetime) -> Period | None:
-        """Return None unless slots that seem to be due have been fired already, which happens only after a wrong clock."""
+        """Return the latest fired period that overlaps the due slots, or None. There is one only after a wrong clock."""
         for first, last in reversed(self.periods):
             if first <= now and next_slot <= last:
                 return first, last
@@ -105,6 +106,7 @@ def _periods_of_old_workers(row: Any, known_periods: Sequence[Period]) -> list[P
     """Assume that workers of 0.2.0 have fired every slot up to `last_slot`, except those that they recorded as missed."""
     # The next slot is unfired, even if `last_slot` is the later time of a manual run.
     last = min(from_microseconds(row.last_slot), from_microseconds(row.next_slot) - TICK)
+    # They continued from the end of the latest known period, or else from the schedule's creation.
     possible_starts = [from_microseconds(row.created_at), *(end for _, end in known_periods)]
     first = max((start for start in possible_starts if start <= last), default=last)
     periods = []
@@ -118,8 +120,9 @@ def _periods_of_old_workers(row: Any, known_periods: Sequence[Period]) -> list[P
 
 def _close_one_gap(periods: list[Period], last_fired_slot: datetime) -> None:
     """
-    Close the shortest gap in the older half, because a long gap may be a jump of the clock that is still to be corrected.
+    Merge two neighboring periods in the older half of the list, so that the slots between them count as fired.
 
+    The shortest gap is chosen. A long one may be a jump of the clock, whose slots must still fire once it is corrected.
     The gap after `last_fired_slot` stays open, because the schedule continues in it.
     """
     gap_lengths = {}

@@ -25,7 +25,7 @@ from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.create import ResultOrError
 
-MAX_FAILED: Final = 1000  # The dead letters of one schedule that count again after a redrive.
+MAX_FAILED: Final = 1000  # The most dead letters of one schedule that stay tracked, in case they are retried.
 MAX_ROWS: Final = 2 * MAX_FAILED  # The rows of one schedule that one check reads.
 MAX_SEARCHED: Final = 1000  # The jobs per table that are searched for untracked jobs of one schedule.
 
@@ -57,10 +57,10 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
     Enqueue one job per scheduled run time, in the caller's transaction.
 
     If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result. None means
-    that a feature, which sends the jobs of these schedules itself, has stored no job.
+    that a Celery beat entry got no job, as when its slot is later than Celery's deadline.
     """
     first_definition, _ = slots[0]  # All these schedules have the same target.
-    if send := first_definition.target.sender():
+    if send := first_definition.target.sender():  # The entries of `beat_schedule` are sent through Celery.
         return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
     calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
     times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]
@@ -76,6 +76,7 @@ def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     ids = [schedule.id for schedule in schedules if schedule.definition.overlap == "skip" and schedule.last_job_id]
     if not ids:
         return {}
+    # A job has no row if the schedule allowed overlaps when it was enqueued, or if a worker of 0.2.0 enqueued it.
     sql.ADOPT_JOBS.count(ids=ids, limit=MAX_SEARCHED)
     return dict(sql.UNFINISHED_JOBS.tuples(ids=ids, limit=MAX_ROWS, max_failed=MAX_FAILED))
 

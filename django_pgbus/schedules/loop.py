@@ -90,7 +90,7 @@ class Scheduler(ConnectedLoop):
         if not self._finished and (self._version.definitions or self._table_has_rows):
             return super().step()
         self.disconnect()
-        self.outage.leave(self)
+        self.outage.leave(self)  # An outage ends when all loops have reconnected, and this one will not.
         # A burst cannot end before the first heartbeat has reported whether any schedule exists.
         if self._plan.burst and self._table_has_rows is not None:
             self._end_burst()
@@ -98,6 +98,7 @@ class Scheduler(ConnectedLoop):
 
     def connected(self) -> None:
         """Make the query planner prefer indexes, and have the @recurring schedules stored before the next enqueue."""
+        # With stale statistics, the planner would otherwise read and sort all due schedules for each batch.
         IN_INDEX_ORDER.hold()
         # After a reconnect, wait one lease period before overwriting schedules that were written by newer code. The
         # workers that run the newer code may still be reconnecting.
@@ -151,8 +152,8 @@ class Scheduler(ConnectedLoop):
         if due_at is not None and due_at <= self._burst_began and self._fire(self._burst_began):
             return 0.0
         if self._version.awaits_roll_back:
-            # Newer code counts as running for one lease after PostgreSQL's start. Wait that out, because on a database
-            # that starts on demand, every later burst would find the same.
+            # This code cannot roll back a schedule yet, because newer code counts as running for one lease after
+            # PostgreSQL's start. Wait for that: if the database starts anew for each burst, no burst would ever fire it.
             return self._next_sync - time.monotonic()
         self._end_burst()
         return 0.0

@@ -81,7 +81,8 @@ class ScheduleJob(models.Model):
     """A job of a schedule with overlap="skip", or a chain or gather that such a job has started. See jobs.py."""
 
     pk = models.CompositePrimaryKey("schedule_id", "job_id")
-    # Not foreign keys: a job moves between tables, and a key's lock on the schedule would keep workers from firing it.
+    # These are not foreign keys. A job moves between tables, and checking a foreign key would lock the schedule's row,
+    # which workers would then skip.
     schedule_id = models.BigIntegerField()
     job_id = models.BigIntegerField()
     started_ids = models.TextField(null=True)  # noqa: DJ001  (all jobs of a chain or gather, as a bigint[] literal)

@@ -100,6 +100,7 @@ def schedule(
     stored = store.find([name]).get(name)
     created = False
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
+    # A row with `declared_by` comes from code, so even an equal definition must be refused or take the row over.
     if stored is None or stored.definition != definition or stored.declared_by is not None:
         with transaction.atomic(using=database()), bounded():
             # `declared_by=None` marks a schedule as created at run time, so that every worker fires it.
@@ -176,12 +177,13 @@ def run_schedule(name: str) -> AnyTaskResult:
     with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         now = store.database_now()
-        # The new job replaces `last_job_id`, which may be the only trace of a job that overlap="skip" must still wait for.
+        # With overlap="skip", later slots must also wait for the previous job. Track it before the new job replaces
+        # `last_job_id`, which may be the only record of it.
         jobs.refresh_tracking([stored])
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
-        if outcome is None:  # A feature, such as the support for Celery, sends the jobs of this schedule.
+        if outcome is None:  # The schedule is a Celery beat entry, and sending it through Celery stored no job.
             raise InvalidSchedule(
                 f"Expected the task of {name!r} to store a job at once, but it stored none. Send the task yourself.",
                 field="task",
@@ -221,7 +223,8 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 def _lock_existing(name: str) -> StoredSchedule:
     stored = store.lock(stored_name(name))
     if stored is None:
-        # The schedule of a renamed task keeps its first name. The releases know it even if the task is not imported.
+        # The row of a renamed task keeps its first name. `stored_name()` finds that only if this process has imported
+        # the task, so look it up in the recorded releases too.
         first_name = first_names.view().identity(SCHEDULES.name, name).first_name
         stored = store.lock(first_name or name)
     if stored is None:

@@ -1,4 +1,4 @@
-"""Declare an entry of Celery beat as a schedule in code. The feature that calls this sends the entry's jobs."""
+"""Declare an entry of Celery beat as a schedule in code, for `contrib/celery/schedules.py`, which sends its jobs."""
 
 from __future__ import annotations
 
@@ -20,11 +20,13 @@ def declare(entry: Any, timezone: Any, deadline: float | None, backend: str) -> 
     Register the schedule of a `ScheduleEntry`, and return it. Raises UntranslatableError or InvalidSchedule.
 
     `deadline` is Celery's `beat_cron_starting_deadline`: the seconds by which a crontab may be late and still run.
+    `backend` is the name that marks the schedule's jobs as sent through Celery.
     """
     if not isinstance(entry.task, str) or not entry.task or entry.schedule is None:
         raise UntranslatableError("Expected a task name and a schedule. Correct the entry.")
     timing = timing_of(entry.schedule, timezone, in_code=True)
-    # "skip" allows a delay of ON_TIME. No policy matches a longer deadline, so the latest slot then runs however late it is.
+    # missed="skip" drops a slot that is more than ON_TIME late, which is too strict for a longer deadline. Such an entry
+    # gets "latest", and its deadline is checked when the job is sent.
     skips_late_slots = timing.cron and deadline is not None and deadline <= ON_TIME.total_seconds()
     definition = Definition(
         name=check_name(schedule_name(entry.name)),

@@ -49,7 +49,8 @@ class BeatEntry:
     args: Any = field(default=(), repr=False)
     kwargs: Any = field(default=None, repr=False)
     queue: str | None = None  # With None, the schedule uses the task's own queue.
-    names_queue: bool = False  # Celery then ignores its routes, even if the entry names the default queue.
+    # Whether the options name any queue, even the default one. If not, Celery's routes apply, and the report notes them.
+    names_queue: bool = False
     paused: bool = False
     missed: Missed = "latest"  # Beat also runs an overdue task once.
     notes: list[str] = field(default_factory=list)
@@ -174,7 +175,7 @@ def to_cron(values: Mapping[str, Collection[int]], *, in_code: bool = False) -> 
     Return the cron expression for the values of each field. Raises UntranslatableError.
 
     Pass `in_code` for a schedule that workers declare, rather than one that is imported. The caller must then apply
-    `Timing.with_both_days()`, which can express every combination of days.
+    `Timing.with_both_days()`, which marks the expression so that the day of the month and the weekday must both match.
     """
     minute, hour, day, month, weekday = (
         _field_text(sorted(values[name]), valid_values) for name, valid_values in FIELDS.items()

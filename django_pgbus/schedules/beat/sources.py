@@ -58,7 +58,12 @@ def read_config(path: str, timezone: str | None) -> tuple[list[BeatEntry], Celer
 
 
 def _settings_beside(path: str, timezone: str | None) -> CelerySettings:
-    """The dict's own name shows how the project spells Celery's other settings. Any other name implies Django's."""
+    """
+    Return Celery's other settings, given the path of the schedule dict. The dict's name shows how they are spelled.
+
+    Beside `beat_schedule` they are in lower case, and beside `X_BEAT_SCHEDULE` they have the prefix (`namespace`) "X_".
+    `holders` are the objects that are searched for them. For any other name, only Django's settings are searched.
+    """
     parent, _, name = path.rpartition(".")
     if name == "beat_schedule":
         return CelerySettings(holders=(_holder(parent),), namespace=None, given_timezone=timezone)
@@ -120,7 +125,8 @@ def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
     """
     Translate an entry's `schedule`. Raises UntranslatableError or InvalidSchedule.
 
-    Pass `in_code` for a schedule that workers declare. Only such a one can combine any days of the month with weekdays.
+    Pass `in_code` for a schedule that workers declare. Only such a one can require any day of the month together with a
+    weekday, because workers of 0.2.0 cannot read that syntax, and they also fire imported schedules.
     """
     if isinstance(value, (int, float, timedelta)):
         return parse_timing(every=value, timezone=timezone)
