@@ -7,6 +7,9 @@ The job is a *compensation*, and is stored together with a step of the kind "on_
     step         the step inside whose function it was registered, if any
     withdrawn    present after withdraw_on_cancel()
     enqueued_as  the job's id, once it is enqueued
+
+`run.halt()` raises an error that ends the run even if the workflow catches it. `run.bookkeeping()` does so for a database
+error in its block. Inside a step's function it gets `only_outages`, since the job's own transaction can cause other errors.
 """
 
 from __future__ import annotations
@@ -87,7 +90,7 @@ def withdraw_on_cancel(name: str) -> None:
     Inside an atomic step, the job is withdrawn if and only if the step is stored.
     """
     run = current_run("withdraw_on_cancel")
-    if isinstance(name, str):
+    if isinstance(name, str):  # Any other value gets the WorkflowError below.
         require_name(name, "A step's name")
     is_in_step = current_step.get() is not None
     with run.bookkeeping(only_outages=is_in_step):
@@ -105,8 +108,8 @@ def withdraw_on_cancel(name: str) -> None:
     if "withdrawn" in decode(step):
         return
     if not is_in_step:
-        # Beginning a step stores the errors that the code has caught, so a replay also reaches this call. The step
-        # itself is never stored, so its name is freed afterwards.
+        # This call may be in an `except` block, which a replay must enter too. So begin a step, which stores the errors
+        # that the code has caught. That step is never stored itself, so its name is freed afterwards.
         label = f"withdraw_on_cancel({step.number})"
         with _even_if_stopped(run, lambda: retrying(withdraw)):
             run.begin(label, "withdraw_on_cancel")
@@ -130,9 +133,11 @@ async def awithdraw_on_cancel(name: str) -> None:
 @contextlib.contextmanager
 def _even_if_stopped(run: WorkflowRun, action: Callable[[], None]) -> Iterator[None]:
     """
-    Call `action` if the block is the first to learn that the run must stop, because the step before it has done its work.
+    Call `action` even if the block raises because the job is cancelled, has timed out or its worker is stopping.
 
-    Code that was already told to stop, or has caught an error that is not stored, is in a handler that a replay may skip.
+    The step before the block has done its work, so its compensation must still be registered or withdrawn. This does not
+    apply to code that was told to stop earlier, or has caught an error that is not stored (`run.failures`). Such code is
+    in an `except` or `finally` block, which a replay may skip.
     """
     delivery = run.delivery
     is_first_to_learn = not run.is_halted and not delivery.cancel_seen and current_step.get() is None
@@ -181,7 +186,8 @@ def _register_inside(run: WorkflowRun, name: str, call: CallLike, outer: str) ->
     if (stored := _load(run, name)) is not None:
         _require_same_call(stored, outer)
         return
-    # Only check the name and the limit on steps. The name stays free, since a rollback can make this call repeat.
+    # register() raises if the name is taken or the job has too many steps. Only those checks are needed, so
+    # allow_again() frees the name: after a rollback, this call may be repeated in the same run.
     run.register(name, KIND, stored=None)
     run.allow_again(name)
     _register_without_begin(run, name, call, outer)

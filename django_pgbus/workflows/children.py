@@ -129,6 +129,8 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     """
     run_is_ordered = ORDERED in parse_or_empty(run.constraints).requires
     # A lock is a pair of what a job waits for ("key" for a uniqueness key, or "semaphore") and the key itself.
+    # A waiting workflow keeps only a uniqueness key (`is_exclusive`) or an ordered slot. If `run` is ordered, every rule
+    # is checked, because its slot also blocks a job whose limit has the same key and is not ordered.
     task_by_lock = {
         (rule.waits_for, rule.key): task
         for task, constraints in jobs

@@ -173,7 +173,7 @@ LATE_MEMBERS = Statement(
 PARENTS = Statement(
     sql="""
     WITH job AS MATERIALIZED (
-        -- A redrive keeps a job's errors and delivery number, but resets its attempts.
+        -- A redrive keeps a job's errors and delivery number but resets its attempts, so deliveries then exceed attempts.
         SELECT id, batch_id, errors IS NOT NULL AND delivery > attempts AS may_be_redriven
         FROM (
             SELECT id, batch_id, errors, delivery, attempts FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
@@ -189,8 +189,8 @@ PARENTS = Statement(
     ), member AS MATERIALIZED (
         SELECT id, batch_id FROM job WHERE batch_id IS NOT NULL
         UNION
-        -- A job that may have left its batch is looked up in the lists of all older gathers that have not succeeded.
-        -- Batches and jobs take their ids from one sequence. The lists are read at most once.
+        -- A redriven job has no batch id, so look for it in the lists of the gathers that have not succeeded, which are
+        -- read at most once. Its gather has a lower batch id than its own id, since both come from one sequence.
         SELECT listed.id::bigint, step.batch_id
         FROM pgbus_steps AS step
         CROSS JOIN LATERAL (
@@ -243,8 +243,11 @@ PARENTS_OF_ENDED = Statement(
     """
 )
 
-# Finds who holds these uniqueness keys, or their slots as ordered keys. `message_id` is the holder, a job or a batch.
-# A `while_executing` key is left out, because it is free while its holder waits for children.
+# Finds the holders of the keys that new children need. `message_id` is the holder, a job or a batch. If it waits for
+# those children, they could never run, so gather() refuses them.
+#
+# A workflow that waits keeps its uniqueness key, and its slot if it is an ordered job. It releases an ordinary slot and
+# a `while_executing` key, so those are left out.
 KEY_HOLDERS = Statement(
     sql="""
     SELECT 'key' AS waits_for, key, message_id

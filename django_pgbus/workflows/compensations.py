@@ -74,6 +74,7 @@ def settle(workflows: Sequence[int]) -> int:
         )
         for row in rows
     ]
+    # With LINK, `task_enqueued` is left to announce(), so that a receiver cannot break this transaction.
     if enqueued := list(zip(jobs, create.create(jobs, create.LINK), strict=True)):
         wake.once_committed(lambda: create.announce(enqueued))
     return len(enqueued)
@@ -88,9 +89,14 @@ def settle_in_chunks(workflows: Sequence[int]) -> int:
 
 
 class Unsettled:
-    """Finds the workflows that were ended by an older release, or by a run that had not reached its on_cancel()."""
+    """
+    The sweep for compensations that the end of their workflow has left behind.
+
+    That happens if an older release ends the workflow, or a run that has not reached its on_cancel() and so knows of none.
+    """
 
     def __init__(self) -> None:
+        # The walk pages through the job ids from 0, and mostly rests while none of these tables changes.
         self._walk = Walk(0, ("compensations", *JOB_TABLES))
 
     def sweep(self) -> int:

@@ -64,8 +64,8 @@ SETTLE = Statement(
             FOR UPDATE SKIP LOCKED
         ) AS one
     ), marked AS (
-        -- The retention of dead letters deletes a job without a trace, and so does that of the archive in a worker of
-        -- 0.2.0. `is_dead` tells the two apart, once the workflow is missing.
+        -- A workflow goes missing when retention deletes its dead letter, and its compensations are then due. But it also
+        -- does when a worker of 0.2.0 deletes it from the archive. So `is_dead` records beforehand which case applies.
         UPDATE pgbus_compensations AS one
         SET is_dead = mine.state = 'dead'
         FROM mine

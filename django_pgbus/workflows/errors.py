@@ -23,7 +23,7 @@ from django_pgbus.workflows.snapshots import TAG, Probing, Snapshot, class_path,
 
 def error_to_value(error: BaseException, *, with_details: bool = True) -> dict[str, Any]:
     """Return the exception's classes, arguments, attributes and cause. Without details, only their names are stored."""
-    # The summary repeats a part of the details, and JSON adds escapes.
+    # The details get only a third of the size limit, because the summary repeats a part of them and JSON adds escapes.
     details = Snapshot(get_settings().MAX_PAYLOAD_BYTES // 3 if with_details else 0).error(error)
     return {**_summary(error, details), "details": details}
 
@@ -34,9 +34,9 @@ def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
         value["message"] = node["message"] if _is_plain(node["message"]) else ""
         value["group"] = [_summary(*member) for member in zip(error.exceptions, node["group"], strict=True)]
     elif isinstance(error, ValidationError):
-        with Probing():
+        with Probing():  # Formatting the messages can run the project's code. If that raises, they are left out.
             messages: Any = error.message_dict if hasattr(error, "error_dict") else error.messages
-            # The size limit follows the error's text, which is missing if the details had no room for it.
+            # The messages get room in proportion to the error's text, and so none if the details had no room for that.
             snapshot = Snapshot(len(node.get("str", "")) * 16)
             if hasattr(error, "message"):  # The error was created from one message, and not from a list or dict.
                 messages = messages[0]
@@ -88,6 +88,6 @@ def _from_summary(value: dict[str, Any]) -> BaseException:
     else:
         error.args = tuple(value.get("args", ()))
     for attribute, attribute_value in value.get("attributes", {}).items():
-        with Probing():  # a read-only or typed attribute
+        with Probing():  # This ignores the error from an attribute that is read-only or refuses the value.
             object.__setattr__(error, attribute, attribute_value)
     return error

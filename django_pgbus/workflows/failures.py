@@ -57,8 +57,10 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     has_read_failed_task = any(_has_failed(failure.task) for failure in seen)
 
     def is_sibling_of_seen(failure: Failure) -> bool:
+        # asyncio does not say which tasks were awaited together, so all tasks count as siblings.
         if failure.task is not None and has_read_failed_task:
             return True
+        # A pool call is a sibling if a caller that got a seen error has submitted it, or if its own error rose to one.
         if failure.pool_call is not None and failure.pool_call.parent in catching_callers:
             return True
         return not catching_callers.isdisjoint(_callers_reached(failure.pool_call))

@@ -40,9 +40,9 @@ from django_pgbus.workflows.failures import Turn
 from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint
 
 ORDERED_KINDS: Final = frozenset({"step", "sleep", "receive", "gather"})
-# How much later than in its first run a step of other code may begin before it is skipped.
+# How long a replay waits for a late step before it may skip it, beyond the time that the code first took to get there.
 GRACE_SECONDS: Final = 5.0
-# The most that one pause between two stored events adds to that. A longer one was probably spent outside a run.
+# The most that a pause between two events adds to `seconds_into_job`. A longer one was probably spent outside a run.
 MAX_GAP_SECONDS: Final = 300.0
 # The limits of the time that a thread gets to act on an outcome before another thread gets the next one.
 MIN_LEAD_SECONDS: Final = 0.0005
@@ -72,6 +72,7 @@ def hash_of_code(module_name: str) -> str | None:
         files = [vars(module).get("__file__") for module in _modules_used_by(task_module)]
         imported_sources = sorted(Path(file).read_bytes() for file in files if file)
         sources = [Path(inspect.getfile(task_module)).read_bytes()]
+        # A module that never mentions workflows is assumed to have no steps, so a change to it does not count.
         sources += [source for source in imported_sources if b"workflows" in source]
     except (KeyError, OSError, TypeError):
         return None
@@ -105,6 +106,7 @@ def _events_of(step: Checkpoint) -> Iterator[_StoredEvent]:
     began_in = step.delivery if step.kind == "step" else 0
     yield _StoredEvent((step.started_at.timestamp(), 0), is_end=False, name=step.name, delivery=began_in)
     if (turn := turn_of(step)) is not None:
+        # An error takes the timestamp of the outcome before it, which may be from an earlier run too.
         ended_in = 0 if step.state == FAILED else step.delivery
         yield _StoredEvent(turn, is_end=True, name=step.name, delivery=ended_in)
 
@@ -214,10 +216,11 @@ class History:
     ) -> bool:
         # The code may take as long as it first did to get here, and each step that it reaches restarts the count.
         late_by = time.monotonic() - max(self._started_at + event.seconds_into_job, self._last_progress_at)
-        if not may_call_a_step():
+        if not may_call_a_step():  # No other thread or task is left that could call the late step.
             return False
         if late_by < GRACE_SECONDS:
             return True
+        # If the other code only awaits a lock, this step's caller may hold it, and the late step could never come first.
         return not is_contended() and self.insists_on(event.name, late_by)
 
     def insists_on(self, name: str, late_by: float) -> bool:

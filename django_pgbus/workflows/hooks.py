@@ -35,11 +35,16 @@ def on_link_returned(delivery: Delivery, result: str) -> None:
 
 
 def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
-    """Store the waits of suspended workflows, clean up after discarded ones, and enqueue next links and successors."""
+    """
+    Store the waits of suspended workflows, clean up after discarded ones, and enqueue next links and successors.
+
+    If jobs were enqueued, return a function that sends their `task_enqueued` signals after the transaction.
+    """
     compensations.settle([job.id for job in jobs if job.has_compensations and job.state != "waiting"])
     waking.record_waits(
         [job.outcome for job in jobs if job.state == "waiting" and isinstance(job.outcome, Rescheduled)]
     )
+    # Only a discarded workflow has `is_parent`. Nobody will read its children's results, so they are cancelled.
     if parents := [job for job in jobs if job.is_parent]:
         on_cancel_requested([job.id for job in parents], force=any(job.force for job in parents))
     succeeded = [job.outcome.delivery for job in jobs if job.outcome and job.state == "succeeded"]
