@@ -150,17 +150,20 @@ class Migration:
 
         queues_by_name = {name: self._queue(name) for name in self.queues}
         for queue in queues_by_name.values():
-            queue(self.source.default_channel).declare()
+            queue(self.source.default_channel).declare()  # Reading a queue that does not exist would close the channel.
         rabbit = rabbitmq.RabbitSource(self.source, list({**self.app.amqp.queues, **queues_by_name}.values()))
-        consumed_names = [name for name, queue in queues_by_name.items() if rabbitmq.needs_consumer(queue)]
-        # An endless run would hold up the delayed tasks of other queues. It moves its own when they are due.
+        # RabbitMQ refuses to hand out single messages of some queues. `_drain()` reads those through a consumer.
+        consumer_only_names = [name for name, queue in queues_by_name.items() if rabbitmq.needs_consumer(queue)]
+        # All queues share RabbitMQ's delay queues, and a message that is read but not moved is held until the command ends.
+        # With --forever, the delayed tasks of queues outside -Q would thus never run. So that mode skips the delay queues,
+        # and moves a delayed task once it is due and has reached its own queue.
         delay_queues = [] if self.options["forever"] else rabbit.delay_queues
 
         def one_pass() -> Iterator[None]:
             for name in (*delay_queues, *queues_by_name):  # in the order in which a message passes through them
-                yield from self._drain() if name in consumed_names else rabbit.read(name, self._move)
+                yield from self._drain() if name in consumer_only_names else rabbit.read(name, self._move)
 
-        with self._consuming(consumed_names):
+        with self._consuming(consumer_only_names):
             self._repeat(one_pass)
         self.delayed_count = rabbit.count_delayed()
         if get_settings().CELERY_APP:

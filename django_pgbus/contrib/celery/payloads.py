@@ -106,7 +106,7 @@ def decode(payload: str, accept: Any) -> Message:
 def with_arguments(payload: str, message: Message) -> str:
     """Return the payload with the arguments of its Base64 body filled in. Raises InvalidPayload if they cannot be stored."""
     if "body" not in envelope(payload) or any(arguments.decode(payload)):
-        return payload
+        return payload  # The body is not opaque, or the arguments have been filled in before.
     with arguments.any_size():
         # Without its braces, each text is the part `"args":[...],"kwargs":{...}` of a payload.
         empty_arguments = arguments.encode([], {})[1:-1]

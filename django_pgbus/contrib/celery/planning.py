@@ -32,11 +32,13 @@ def chosen_pool(option: str | None) -> str:
 
 
 def pool_defaults(option: str | None) -> PoolDefaults | None:
-    """Return what the Celery app needs of the pools, or None if it needs nothing."""
+    """Return the defaults that Celery's settings give the pools, or None if none apply. `option` is that of `--pool`."""
     if not get_settings().CELERY_APP:
         return None
-    if option == "threads":  # Celery's name for the pool comes with Celery's setting for its size.
+    # `--pool threads` is Celery's spelling, so the pool gets its size from `worker_concurrency`, as in `celery worker`.
+    if option == "threads":
         return PoolDefaults(threads=_count(celery_app().conf, "worker_concurrency"))
+    # If pgbus's own `--pool thread` or the setting `worker_pool` selects threads, the worker keeps its usual number of them.
     if chosen_pool(option) == THREAD:
         return None
     app = celery_app()

@@ -33,7 +33,8 @@ class RabbitSource:
     """
     Takes messages one at a time. Those that stay are unacknowledged until the connection closes.
 
-    A consumer would also receive messages beyond `--limit`, and a quorum queue drops a message after 20 deliveries.
+    A consumer would also receive messages beyond `--limit`. Each message that is received but stays counts as a delivery,
+    and a quorum queue drops a message after 20 of those.
     """
 
     def __init__(self, connection: Any, queues: list[Any]) -> None:
@@ -55,7 +56,7 @@ class RabbitSource:
                 self.channel.basic_ack(amqp_message.delivery_tag)
             elif headers.get(DELIVERY_COUNT) and name not in DELAY_QUEUES:
                 # The message stays, and RabbitMQ counts its deliveries towards the 20. A copy starts a new count. A delay
-                # queue needs no copy, because it passes the message on at the limit.
+                # queue needs no copy: after 20 deliveries, it passes the message on instead of dropping it.
                 self.channel.basic_publish_confirm(amqp_message, routing_key=name)
                 self.channel.basic_ack(amqp_message.delivery_tag)
             else:

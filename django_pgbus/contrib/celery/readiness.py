@@ -147,7 +147,7 @@ def _system_checks(reported_ids: set[str]) -> Iterator[Finding]:
             hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS.",
         )
     skipped_ids = {*reported_ids, "pgbus.E002", "pgbus.W021"}  # W021 is about the broker, which the steps cover.
-    # The checks of a worker leave out the rules, which it reports later.
+    # A worker reports unusable rules, such as a limit on a function that is no task, only after its system checks.
     messages = [*run_checks(), *check_rules()]
     if not apps.is_installed(APP):
         # These two ask for a task backend. A project that has only Celery's tasks needs none once APP is installed.

@@ -116,8 +116,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 return False
             self._is_consumed = False
             if message := self._message_if_movable(id, job, queue):
-                # This precedes the delivery, so that only the commit can fail after it. The job is not archived, so
-                # nothing reports it as revoked.
+                # Free the slots and keys of the deleted job. This precedes the delivery, so that only the commit can fail
+                # after it. The job is not archived, so nothing reports it as revoked.
                 end([EndedJob(id, "discarded", constrained=True, parked_for=job.waits_for)])
                 self._open_tag = message["properties"]["delivery_tag"]
                 try:

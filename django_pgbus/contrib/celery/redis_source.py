@@ -33,7 +33,7 @@ class RedisSource:
 
     def recover(self, queues: list[str]) -> None:
         """Requeue the messages of a killed `celery migrate`, and those whose visibility timeout has passed."""
-        self.channel.qos.restore_visible(num=-1, interval=1)
+        self.channel.qos.restore_visible(num=-1, interval=1)  # By default, kombu restores ten, on every tenth call.
         lists = [pair for queue in queues for pair in self._lists(queue)]
         if leftovers := [
             (key, moving_key, raw) for key, moving_key in lists for raw in self.client.lrange(moving_key, 0, -1)

@@ -15,6 +15,7 @@ def can_repeat(payload: str) -> bool:
     envelope = payloads.envelope(payload)
     if "embed" not in envelope or any((envelope["embed"] or {}).values()):
         return False
+    # A member of a group may end a chord, and Celery's built-in tasks, such as "celery.chord_unlock", run other tasks.
     return not (envelope["headers"].get("group") or envelope["headers"]["task"].startswith("celery."))
 
 

@@ -85,14 +85,18 @@ class Source(NamedTuple):
         return {id: reading for id, reading in readings if reading}
 
     def read_unsent(self, ids: Collection[str]) -> dict[str, Reading]:
-        """Return a reading for each of these unknown ids that may still be sent."""
+        """
+        Read ids that had no job and no stored state. Those that may still be sent, as part of a canvas, count as READY.
+
+        `AWAITED_IDS` searches the canvases of unfinished jobs for them. A match is remembered for up to SEARCH_SECONDS.
+        """
         awaited_ids = set(ids)
         if get_settings().CELERY_APP and self.app == configured_app():  # Another app may have another broker.
-            known_ids = _ids_found_in_period(time.monotonic() // SEARCH_SECONDS)
-            if new_ids := sorted(awaited_ids - known_ids):
+            matched_ids = _ids_found_in_period(time.monotonic() // SEARCH_SECONDS)
+            if new_ids := sorted(awaited_ids - matched_ids):
                 rows = sql.AWAITED_IDS.rows(task_ids=new_ids, limit=SEARCHED_JOBS, bytes=SEARCHED_BYTES)
-                known_ids.update([row.task_id for row in rows])
-            awaited_ids &= known_ids
+                matched_ids.update([row.task_id for row in rows])
+            awaited_ids &= matched_ids
         other_ids = set(ids) - awaited_ids  # One of them may have been sent, and have ended, since the first read.
         other_readings = self.read(other_ids) if other_ids else {}
         return dict.fromkeys(awaited_ids, Reading("READY", states.PENDING)) | other_readings
@@ -100,6 +104,7 @@ class Source(NamedTuple):
     def stored(self, id: str) -> tuple[str, Any] | None:
         """Return the backend's own state and value of one task, or None if the backend is unavailable."""
         states_and_values = self._read_backend([id]) or {}
+        # `_read_backend()` hides a long outage behind an empty answer, which must not be taken for PENDING here.
         return None if (self.app, type(self.backend)) in _outages else states_and_values.get(id, (states.PENDING, None))
 
     def _read_backend(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
@@ -123,7 +128,8 @@ class Source(NamedTuple):
             return {id: (state, value) for id, state, value in rows}
         except Exception as error:
             if isinstance(error, DatabaseError) and (is_connection_loss(error) or is_lock_timeout(error)):
-                # The caller replaces only pgbus's connection.
+                # The caller handles these errors, but replaces only pgbus's connection. The backend may use another
+                # database, so close the other connections too.
                 for connection in connections.all(initialized_only=True):
                     if connection.alias != database() and not connection.in_atomic_block:
                         connection.close()
@@ -177,7 +183,7 @@ def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
 
 @lru_cache(maxsize=1)
 def _ids_found_in_period(period: float) -> set[str]:
-    """Return the set in which the caller remembers its matches. A new `period` evicts it, so they are searched again."""
+    """Return one shared set for as long as `period` stays the same. The ids that a caller adds thus expire with it."""
     return set()
 
 
@@ -193,7 +199,7 @@ def _needs_own_connections(backend: Any) -> bool:
 
 def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:
     """Call `_fetch()`, and raise TimeoutError if the backend hangs. Other live updates may be waiting."""
-    if _needs_own_connections(backend):
+    if _needs_own_connections(backend):  # Only another thread can be given up on, so this backend gets no time limit.
         return list(_fetch(backend, ids))
     key = (backend.app, type(backend))
     if key in _unanswered and not _unanswered[key].done():
