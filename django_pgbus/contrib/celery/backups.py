@@ -60,8 +60,9 @@ def store(call: partial[Any], payload: str, queue: str, time_limit: float | None
         queue=queue,
         priority=TASK_MAX_PRIORITY,
         due=_delay(),
-        constraints=Constraints(requires=frozenset({BACKUPS})),
+        constraints=Constraints(requires=frozenset({BACKUPS})),  # Only a worker that knows backups may run it.
     )
+    # A backup is not the project's own job. As a `PLACEHOLDER`, it joins no batch and sends no signal.
     [outcome] = create.create([job], create.PLACEHOLDER)
     assert isinstance(outcome, Enqueued)
     return outcome.id

@@ -63,7 +63,8 @@ def find() -> Caller:
     while frame := frame and frame.f_back:
         if frame.f_code.co_name == "send_task" and (call := _read_call(frame.f_locals)):
             return call
-    # With AUTOCOMMIT off, nothing would commit a message that `celery migrate` has taken from another broker.
+    # The message is published directly, as by `celery migrate`, which moves messages from another broker. With AUTOCOMMIT
+    # off, such a caller would never commit it, so it is sent at once.
     has_autocommit = connections.settings.get(database_alias(), {}).get("AUTOCOMMIT", True)
     return Caller(current_app, task=None, options={} if has_autocommit else {"send_at_once": True})
 

@@ -26,11 +26,16 @@ MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, Recursio
 
 
 def ids_in(payload: str) -> list[str]:
-    """Return the ids of the canvases that a job is part of. A last task has none, because the canvas has its id."""
+    """
+    Return the ids of the canvases that a job is part of.
+
+    A canvas has the id of its last task, so that task's job is found by its own id and needs no other.
+    """
     if payload.endswith('"chain":null,"chord":null}}}') and '"group":null,"group_index":null' in payload:
         return []  # This spares a plain send the parsing.
     with suppress(*MALFORMED):
         envelope = payloads.envelope(payload)
+        # A message that is not JSON, such as a pickle, has no readable `embed`. Its sender stores the ids in "canvas".
         return _storable_ids(envelope.get("canvas", ())) or ids_of(envelope["headers"], envelope.get("embed"))
     return []
 
@@ -45,6 +50,7 @@ def ids_of(headers: dict[str, Any], embed: Any) -> list[str]:
 def jobs_of(ids: Sequence[str], limit: int) -> list[int]:
     """Return the newest jobs of the canvases with these ids, newest first. An id that is no canvas has none."""
     rows = sending_sql.CANVAS_JOBS.rows(ids=_storable_ids(ids), limit=limit) if get_settings().CELERY_APP else []
+    # The rows include jobs that have such an id as their own. If there are only those, the ids are of plain tasks.
     return [row.job_id for row in rows] if any(row.is_registered for row in rows) else []
 
 

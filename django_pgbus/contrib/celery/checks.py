@@ -31,8 +31,9 @@ def check_celery() -> Iterator[CheckMessage]:
         import_error = lookup.import_tasks() if loads_tasks else None
         transport = transport_of(app)
     except Exception as error:
-        failed_imports.watch(error)
-        # Other processes may lack what only workers import, and must still be able to migrate.
+        failed_imports.watch(error)  # `runserver` then restarts when the broken file is corrected.
+        # Other processes may lack what only workers import, and must still be able to migrate, so they get a warning.
+        # A missing CELERY_APP is an error in every process.
         yield _message(not_loaded(error), ERROR if is_worker() or not has_app_setting else WARNING)
         return
     if import_error:

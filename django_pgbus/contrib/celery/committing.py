@@ -10,7 +10,8 @@ other backend is written first, and `ending.Ending.resume()` does the rest after
 outage is over.
 
 A task without `acks_late` (`at_most_once`) goes on after losing its lease, because no other run would start it. It then
-*takes back* its job, from the queue or the dead letters.
+*takes back* its job, from the queue or the dead letters. If the task has errbacks, its job `stays_dead` instead of leaving
+the dead letters, because the report of the dead letter calls them, and that cannot be undone.
 """
 
 from __future__ import annotations
@@ -78,9 +79,7 @@ class Commit:
         self.stores_at_once = False
         self.may_have_sent = False  # If set, a message is skipped when an earlier run has already created its job.
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
-        # Forbids taking the job back from the dead letters. It is set if the task has errbacks, which the report of the
-        # dead letter calls, and which cannot be undone.
-        self.stays_dead = False
+        self.stays_dead = False  # `Ending` sets this, because it knows the task's errbacks.
         self.errbacks: Errbacks | None = None  # The caller makes the calls that a report has postponed.
 
     def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
@@ -107,12 +106,13 @@ class Commit:
             if not (self.delivery.at_most_once and self._may_have_lost_lease()):
                 report()
                 return
-            # Another worker may have failed the job as lost, so take it back first. If that is impossible, the report is
-            # still made, unless the other worker's report calls errbacks.
+            # Another worker may have failed the job as lost, so try to take it back first.
             with _atomic(database()):
                 if self.stays_dead:
+                    # If the job has failed, the other worker calls its errbacks. Raise rather than report a second end.
                     self._lock_or_abort()
                 else:
+                    # Report even if the job cannot be taken back, because only this run knows how the task has ended.
                     self._lock_or_take_back()
                 report()
 
@@ -156,8 +156,8 @@ class Commit:
                 except Error as error:
                     if not (keep_partial_report or isinstance(error, TransactionManagementError | InternalError)):
                         raise
-                    # A signal's receiver has closed the connection, or its statement has failed. That has broken the
-                    # transaction, so make the report again without one.
+                    # A signal's receiver has closed the connection, or its statement has failed. The rollback has undone
+                    # the whole report, even a partial one that was to be kept, so make it again without a transaction.
                     self.is_atomic = False
             if not self.is_atomic:
                 self._report_before_commit(make_report, outcome_to_store)
@@ -194,7 +194,8 @@ class Commit:
             self._retry_through_outages(_atomic(database())(self._lock_or_abort))
         self._retry_through_outages(report_to_backend)
 
-        # The report sets `stores_at_once` if its messages must not wait for the outcome. Then neither must the backups.
+        # If the report has stored its messages at once, store the backups of its errbacks now too, so that they survive
+        # a crash before the commit. Otherwise both are committed with the outcome.
         if self.stores_at_once:
             self._retry_through_outages(self._store_backups)
             self._retry_through_outages(lambda: self._commit(get_outcome))
@@ -260,7 +261,7 @@ class Commit:
             transaction.on_commit(partial(endings.discarded, type(self), self.delivery), using=database())
 
     def _stop_holding(self) -> None:
-        """Let the later commit hooks send. A task class may defer its messages to one."""
+        """A task class may send from an `on_commit()` hook. The commit is then over, so a held message would miss it."""
         self.stores_at_once = True
 
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
@@ -313,7 +314,12 @@ class Commit:
     # --- outages ------------------------------------------------------------------------------------------
 
     def _retry_through_outages(self, step: Callable[[], object]) -> None:
-        """Call `step` until it succeeds. The task has ended, so its time limits do not run meanwhile."""
+        """
+        Call `step` until it succeeds. The task has ended, so its time limits do not run meanwhile.
+
+        A conflict, such as a deadlock, is retried at once, and an outage for as long as it lasts. An error that returns
+        although the databases answer may never pass, so it is raised after `MAX_TRIES` such tries.
+        """
         aliases = {database(), self.results_alias or database()}
         counted_tries = 0
         began = time.monotonic()
@@ -326,7 +332,7 @@ class Commit:
                     # An enclosing transaction has failed too, and only its owner can repeat it.
                     if connections[database()].in_atomic_block or not is_temporary(error):
                         raise
-                    shortages.note_failed_write(error, began)
+                    shortages.note_failed_write(error, began)  # `pgbus status` shows the delay if it lasts.
                     if is_conflict(error):
                         continue
                     if try_number == 0:

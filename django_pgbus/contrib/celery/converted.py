@@ -47,7 +47,8 @@ class RunnableConvertedTask(RunnableTask):
         if not begins_run:
             return
 
-        # The transaction that ends the job copies its arguments for `on_failure`, and must not unpickle them.
+        # If the job fails, the transaction that ends it copies its arguments for the `on_failure` task. That transaction
+        # must not unpickle a message, so store the decoded arguments in the payload now.
         if self.has_failure_task and (payload := payloads.with_arguments(job.payload, message)) != job.payload:
             sql.SET_PAYLOAD.count(id=job.id, delivery=job.delivery, payload=payload)
         if sql.IS_REVOKED.tuples(task_id=str(message.headers["id"])) == [(True,)]:
@@ -65,18 +66,19 @@ class RunnableConvertedTask(RunnableTask):
     def _apply_time_limits(self, invocation: Invocation, message: payloads.Message) -> None:
         hard_and_soft_limit = message.headers.get("timelimit") or ()
         if limits := [limit for limit in (*hard_and_soft_limit, self.policy.timeout) if limit]:
-            invocation.runnable = copy.copy(self)
+            invocation.runnable = copy.copy(self)  # The limit is for this job only.
             invocation.runnable.policy = replace(self.policy, timeout=min(limits))
 
     def _apply_task_options(self, job: Delivery, message: payloads.Message) -> None:
-        # A redrive keeps the errors but resets the attempts. It removes the job's deadline, which must not come back.
+        # `attempts` includes this run, so it exceeds the number of stored errors, unless a redrive has reset it.
         is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts
+        # Add the task's options, such as its deadline. A redrive has removed the deadline, which must not come back.
         if not is_redriven and document.options_in(job.payload).expires is None:
             options = document.to_store(self.task, payloads.time_in(message.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)
 
-        # The job may have been sent before the conversion, without the task's rules. Have the worker bind them. A rule
-        # that covers the backlog, such as a rate limit, applies without that.
+        # The job may have been sent before the conversion, without the task's rules. `UNBOUND_RULES` makes the worker add
+        # them. That is needless for a rule that applies to older jobs anyway (`covers_backlog`), such as a rate limit.
         stored_constraints = constraints.read(job.constraints)
         if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored_constraints)):
             job.constraints = stored_constraints.requiring(UNBOUND_RULES).text()
@@ -123,7 +125,8 @@ def runnable_of(name: str) -> RunnableConvertedTask | None:
 
 
 def replay_of(job: FoundJobRow) -> Replay | None:
-    """Return the stand-in for a converted task's job, or None. Only such a job is reported when it has succeeded."""
+    """Return the stand-in for an ended job, or None if its task is not a converted one."""
+    # A Celery task reports its own success, so a successful job that gets here is a converted task's.
     if job.state != "succeeded" and runnable_of(job.task) is None:
         return None
     # `bind()` stores the app in `_app`. Reading `app` instead would bind the class to the current app.

@@ -16,7 +16,8 @@ def _declared() -> dict[str, Declaration]:
     """
     Return the registered tasks, if this is a worker. Other processes may be unable to import them.
 
-    They have no module, so that the release of a worker keeps the same `Release.core` as that of its `migrate`.
+    Their module is "", which leaves them out of the hash `Release.core`. Otherwise a worker and `migrate`, which does not
+    see them, would seem to run different code.
     """
     tasks = dict(celery_app().tasks) if get_settings().CELERY_APP and is_worker() else {}
     return {name: Declaration("", _terms(task)) for name, task in tasks.items()}
@@ -41,5 +42,5 @@ def _terms(task: Any) -> Terms:
 
 
 CELERY_TASKS: Final = Kind(name="Celery task", declared=_declared)
-KINDS: Final = (CELERY_TASKS,)
-TASK_KINDS: Final = (CELERY_TASKS.name,)
+KINDS: Final = (CELERY_TASKS,)  # `releases/` stores the declarations of these kinds with each release.
+TASK_KINDS: Final = (CELERY_TASKS.name,)  # `tasks/rules.py` also looks for a job's task under these kinds.

@@ -56,7 +56,8 @@ def result_of(job: Any) -> Result | None:
     # A Celery job stores one of these two placeholders. A converted task's job stores its real result.
     if job.result not in {"null", sql.REPLACED} or (external := describe(job.payload)) is None:
         return None
-    # The value may contain the other job's secrets, which this job cannot mask.
+    # The backend keeps one result for each Celery id. If a newer job has reused the id, the result may contain that job's
+    # secrets, which this job cannot mask.
     if newer_job_ids := [id for id in find_jobs(external.id, 1) if id > job.id]:
         return Result(
             None, gettext("Job %(id)s has taken over this job's Celery ID and result.") % {"id": newer_job_ids[0]}
@@ -78,6 +79,7 @@ def _read_backend(id: str) -> tuple[str, Any] | None:
     try:
         with transaction.atomic(using=database()):  # A query of the backend that fails must not break the page.
             state_and_value = results.Source(configured_app()).stored(id)
+            # `stored()` catches the backend's errors and returns None, so `atomic()` would not roll back by itself.
             transaction.set_rollback(state_and_value is None, using=database())
     except Error:
         return None
@@ -88,20 +90,25 @@ def _hides_result(job: Any) -> bool:
     """Return whether the job has secrets that only a worker can decode, or passes its result to a task that has secrets."""
     envelope = payloads.envelope(job.payload)
     if "body" in envelope:
+        # "canvas" is set if the job is part of one. The body hides which tasks follow, so assume that they have secrets.
         return bool(
             options_in(job.payload).sensitive or code_at(job.task, None, None).sensitive or envelope.get("canvas")
         )
     embed = envelope["embed"]
     next_link = (embed.get("chain") or [])[-1:]  # A chain is stored reversed.
-    return _has_secrets([next_link, embed.get("chord"), embed.get("callbacks")])
+    return _gives_result_to_secret_task([next_link, embed.get("chord"), embed.get("callbacks")])
 
 
-def _has_secrets(signatures: Any) -> bool:
-    """Search a Celery signature, which is a dict, or nested lists of them."""
-    if not isinstance(signatures, dict):
-        return any(map(_has_secrets, signatures or ()))
-    signature = signatures
-    if signature.get("subtask_type"):  # a chain, group or chord
-        return _has_secrets([signature["kwargs"].get(part) for part in ("tasks", "header")])
-    hides_arguments = signature["options"].get("argsrepr") or code_at(signature["task"], None, None).sensitive
-    return bool(hides_arguments) and not signature.get("immutable")  # An immutable signature is not given the result.
+def _gives_result_to_secret_task(part: Any) -> bool:
+    """
+    Return whether a task in this part of a canvas gets the result as an argument, and has arguments that must be hidden.
+
+    `part` is None, a list of parts, or a *signature*: the dict that describes one task, chain, group or chord.
+    """
+    if not isinstance(part, dict):
+        return any(map(_gives_result_to_secret_task, part or ()))
+    if part.get("subtask_type"):  # A chain or a group has its members in "tasks", and a chord in "header".
+        return _gives_result_to_secret_task([part["kwargs"].get(name) for name in ("tasks", "header")])
+    # A sender hides arguments with `argsrepr`, and a task with its option `sensitive`.
+    hides_arguments = part["options"].get("argsrepr") or code_at(part["task"], None, None).sensitive
+    return bool(hides_arguments) and not part.get("immutable")  # An immutable signature is not given the result.

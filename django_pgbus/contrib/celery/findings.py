@@ -644,6 +644,7 @@ def _settings_module(project: Project) -> Iterator[Finding]:
         is_of_app = choice.module in creating_modules or f"{app_path}.celery.".startswith(f"{choice.module}.")
         # A `setdefault()` gives way to the environment, so `celery worker` then gets the same settings as this command.
         celery_differs = choice.settings != current and not (is_overridden and choice.is_default)
+        # Report a choice that differs from manage.py's, or an assignment that would replace this command's settings.
         if is_of_app and (choice.settings not in manage_py_settings or (celery_differs and not choice.is_default)):
             yield Finding(
                 id="pgbus.W035",
