@@ -41,8 +41,8 @@ class Declaration:
 
     definition: Definition
     task: AnyTask | None = field(default=None, compare=False)
-    # The task's backend, queue and priority. They identify the same declaration when a module reload creates a new task
-    # object.
+    # A reloaded module declares its schedules again, with new task objects, and that must not count as a clash of names. So
+    # declarations are compared by the task's backend, queue and priority instead of by `task`.
     options: tuple[str, str, int] | None = None
 
 
@@ -109,6 +109,7 @@ def recurring(
             overlap=overlap,
         )
         options = (task.backend, task.queue_name, task.priority)
+        # The default name is the task's path. If another schedule of this task has that name, a digest is appended.
         candidates = default_names(unnamed_definition) if name is None else [name]
         for candidate in candidates:
             if registry.add(Declaration(replace(unnamed_definition, name=candidate), task, options)):

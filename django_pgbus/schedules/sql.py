@@ -7,7 +7,8 @@ returned as microseconds since 1970, which does not depend on USE_TZ or on the s
 `next_slot` is a schedule's first slot that was neither enqueued nor skipped. `due_at` is the same, or the time of the next
 try after an error. A *version* is the hash (`fingerprint`) of the @recurring schedules in one worker's code. `declared_by`
 is a JSON array of the versions that declare the row, or NULL for a schedule that was created at run time. The jobs of a
-schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`.
+schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`, so that a slot is skipped while one of them is
+unfinished. A worker renews its version's `expires_at` by one `lease` at a time.
 """
 
 from django_pgbus.postgres import Statement
@@ -45,7 +46,8 @@ NEXT_DUE = Statement(
     """
 )
 
-# Lock a batch of due schedules. `now` overrides the database's clock, in test helpers and for `--burst`.
+# Lock the due schedules that this worker can fire: its code (`version`) must declare a @recurring one, and it must not have
+# failed to import the task (`excluded_tasks`). `now` overrides the database's clock, in test helpers and for `--burst`.
 LOCK_DUE = Statement(
     sql=f"""
     SELECT {_ROW},
@@ -86,8 +88,8 @@ ADVANCE = Statement(
     again=("schedules",),
 )
 
-# Record an error and a retry time for schedules that the caller has locked. `next_slot` stays, so no run is lost. A NULL
-# `error` or `retry_at` keeps the stored value.
+# Record an error and a retry time for schedules that the caller has locked. `next_slot` stays, so no run is lost.
+# `error` is NULL if the enqueue only met a lock. `retry_at` is NULL if the schedules should stay due for another worker.
 POSTPONE = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -108,9 +110,9 @@ _EARLIER_JOBS = " UNION ALL".join(
     map(_JOBS_BEFORE_LAST.format, ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_dead_letters"))
 )
 
-# Start to track a last job that has no row, because a worker of 0.2.0 enqueued it or the schedule allowed overlaps then.
-# Such a schedule may have earlier jobs too. They are recognised by their task, and by a payload that has a slot and the
-# schedule's arguments.
+# A schedule's last job is untracked if a worker of 0.2.0 enqueued it, or if the schedule allowed overlaps then. Track that
+# job and the schedule's earlier ones. A job does not store its schedule, so those are recognised by their task, and by a
+# payload that has a slot and the schedule's arguments. Another schedule may match too, so a job that is tracked is left out.
 ADOPT_JOBS = Statement(
     sql=f"""
     WITH untracked AS MATERIALIZED (
@@ -139,8 +141,9 @@ ADOPT_JOBS = Statement(
     """
 )
 
-# Return one unfinished job of each schedule, and delete the rows that are no longer needed. One statement reads all job
-# tables, so a job that moves between them is seen in one of them. The row of the last job stays, for ADOPT_JOBS.
+# Return one unfinished job of each schedule, and stop tracking the jobs that have ended. One statement reads all job
+# tables, so a job that moves between them is seen in one of them. A schedule's last job stays tracked even if it has
+# ended. Otherwise ADOPT_JOBS would take it for an untracked job, and search the job tables at every slot.
 UNFINISHED_JOBS = Statement(
     sql="""
     WITH checked AS MATERIALIZED (
@@ -195,7 +198,8 @@ TRACK_JOBS = Statement(
 # --- wrong clocks ---------------------------------------------------------------------------------------
 # A database clock that was ahead leaves schedules due, and versions alive, far in the future. clock.py moves them back.
 
-# List the schedules that are not due yet, one row for all that have the same timing and due time.
+# List the schedules that are not due yet, so that the caller can find those that wait longer than their timing allows. It
+# computes that once for all with the same timing and due time. `is_retry` means that `due_at` is a retry after an error.
 WAITING = Statement(
     sql="""
     SELECT cron, every, timezone, due_at > next_slot AS is_retry, array_agg(id) AS ids, min(name) AS name,
@@ -214,6 +218,7 @@ WAITING = Statement(
     """
 )
 
+# Lock the schedules from WAITING that are due too late, and read them again, because they may have changed since.
 LOCK_WAITING = Statement(
     sql=f"""
     SELECT {_ROW},
@@ -227,6 +232,8 @@ LOCK_WAITING = Statement(
     locks=("schedules",),
 )
 
+# Move the schedules from LOCK_WAITING back to their first slot that has not been fired. `history` records the fired slots,
+# so that those which ran early under the wrong clock do not run again.
 REWIND = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -241,6 +248,8 @@ REWIND = Statement(
     again=("schedules",),
 )
 
+# Cut back to one lease the versions that a wrong clock has renewed far ahead. They would outlive their workers, so their
+# schedules would not be marked as removed. `margin` spares a version whose workers merely use a longer lease.
 SHORTEN_VERSIONS = Statement(
     sql="""
     UPDATE pgbus_schedule_versions
@@ -290,7 +299,7 @@ INSERT = Statement(
     """
 )
 
-# This transaction has inserted the row, so the statement never waits.
+# Record the tenant that has created a schedule at run time. This transaction has inserted the row, so this never waits.
 SET_TENANT = Statement(
     sql="UPDATE pgbus_schedules SET tenant = %(tenant)s::text WHERE name = %(name)s::text",
     locks=("schedules",),
@@ -389,8 +398,9 @@ RENEW_VERSION = Statement(
     locks=("schedule_versions",),
 )
 
-# Compare versions with this worker's. Workers cannot renew a version while PostgreSQL is down, so every version from before
-# a restart counts as alive for one lease period after it.
+# Compare the versions that declare a schedule with this worker's, which must not overwrite the definition of a newer version
+# that is alive. Workers cannot renew a version while PostgreSQL is down. So for one lease after a restart, a version from
+# before the restart `is_alive` even if it has expired. The caller tells that case by `is_renewed`, and checks again later.
 VERSIONS = Statement(
     sql="""
     SELECT version.fingerprint,
@@ -405,9 +415,11 @@ VERSIONS = Statement(
     """
 )
 
-# Add a version to schedules whose definition it shares, and drop the versions that have been deleted. The other columns
-# change as in UPDATE. A new definition replaces `declared_by`, so a row that still lists what the caller has read (`seen`)
-# still has the definition that the caller has compared.
+# Add a version to `declared_by` of the schedules whose definition it shares, and drop deleted versions from that list.
+# A running worker declares them, so they are not removed. Their error is cleared, and the failed slot is due again.
+#
+# The caller has compared the definitions without a lock, and `seen` is the `declared_by` that it read. Whoever changes a
+# definition also replaces `declared_by`, so a row in which that column differs is left alone.
 ADD_VERSION = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -516,12 +528,14 @@ PURGE_VERSIONS = Statement(
 
 # --- The read-only statements behind stats.py ---------------------------------------------------------------
 
-# Whether the newest of a schedule's recent jobs that has ended is a dead letter. A frequent schedule may enqueue ten jobs
-# before one runs out of attempts, so the oldest counts as dead while it waits for a retry. `IS NULL` on a scalar subquery
-# keeps each test one lookup by primary key, where EXISTS could hash a whole table.
+# Whether the newest of a schedule's jobs that has ended is a dead letter. `history -> 'runs'` lists the last MAX_RUNS jobs
+# as [id, slot, is manual], newest first. The subquery `run` yields `last_job_id` and then their ids, and the WHERE clause
+# passes over those that are still queued, delayed or parked.
 #
-# `history -> 'runs'` lists the recent jobs as [id, slot, is manual], newest first. The subquery `run` yields `last_job_id`
-# and then their ids, and the WHERE clause passes over the jobs that have not ended.
+# A frequent schedule can push each failing job off that list before the job runs out of attempts, so no dead letter would
+# ever be seen. If the oldest job of a full list waits for a retry, it is therefore not passed over, and counts as dead.
+#
+# `(SELECT true ...) IS NULL` means NOT EXISTS. It is one lookup by primary key, where EXISTS could hash a whole table.
 _LAST_JOB_DIED = f"""
     (SELECT true FROM pgbus_archive WHERE id = last_job_id) IS NULL AND (
         SELECT (SELECT true FROM pgbus_dead_letters WHERE id = run.job)
@@ -539,7 +553,7 @@ _LAST_JOB_DIED = f"""
     )"""
 
 # The state of a row of pgbus_schedules. The columns are not qualified, because the admin also uses this in a queryset.
-# The test for any dead letter at all spares the lookups of _LAST_JOB_DIED while there is none.
+# _LAST_JOB_DIED costs several lookups for each schedule, so it is evaluated only if pgbus_dead_letters is not empty.
 STATE = f"""
     CASE WHEN removed_at IS NOT NULL THEN 'removed'
          WHEN paused_at IS NOT NULL THEN 'paused'
@@ -565,7 +579,7 @@ TROUBLED = Statement(
 )
 
 # The enabled schedules that are due first. Lateness counts from next_slot, because due_at moves forward at every retry of a
-# failing schedule. Only due_at is indexed.
+# failing schedule. The rows are still chosen by due_at, because next_slot has no index.
 _SOONEST = """
     SELECT schedule.name, schedule.next_slot, schedule.error <> '' AS failing
     FROM pgbus_schedules AS schedule

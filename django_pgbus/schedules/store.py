@@ -30,7 +30,7 @@ NOTIFICATION = "schedules"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredSchedule:
-    """A row of pgbus_schedules; the model's fields explain the attributes."""
+    """A row of pgbus_schedules. A *slot* is a run time, and `next_slot` is the first that was neither fired nor skipped."""
 
     id: int
     definition: Definition
@@ -40,9 +40,9 @@ class StoredSchedule:
     next_slot: datetime
     last_slot: datetime | None
     last_job_id: int | None
-    history: History = field(repr=False)
-    skips: str | None = field(repr=False)
-    error: str = field(repr=False)
+    history: History = field(repr=False)  # the slots that were fired, and the most recent jobs
+    skips: str | None = field(repr=False)  # the most recently skipped slots, as JSON
+    error: str = field(repr=False)  # a traceback while the schedule cannot be fired, or else ""
     tenant: str | None = None
 
     @property

@@ -1,4 +1,9 @@
-"""Clean up after schedules that were removed from the code."""
+"""
+Clean up after schedules that were removed from the code.
+
+A *code version* is the hash of the @recurring schedules in one worker's code. The version that was first seen later counts
+as newer, and its definitions win. The jobs of a schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`.
+"""
 
 from __future__ import annotations
 
@@ -41,10 +46,12 @@ def purge_jobs() -> int:
 
 
 def purge_versions() -> int:
-    """Return how many were deleted. A version that returns later counts as new. Locks: schedule_versions (skipping)."""
+    """Return how many were deleted. One that is deployed again counts as the newest. Locks: schedule_versions (skipping)."""
     return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=MAX_ROWS)
 
 
+# Each sweep has a name, an interval in seconds, a function and the most rows of one run. A sweep that needs
+# "schedules_in_code" is skipped while no code version is stored, as in a project without @recurring.
 SWEEPS: Final = (
     Sweep("mark removed schedules", 10, mark_removed, MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, purge_removed, MAX_ROWS),

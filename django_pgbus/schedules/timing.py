@@ -108,7 +108,11 @@ class Timing:
         return list(islice(self.slots_after(after), limit))
 
     def with_both_days(self) -> Timing:
-        """Return this timing, limited to the dates that match both the day of the month and the weekday."""
+        """
+        Return this timing, limited to the dates that match both the day of the month and the weekday.
+
+        Celery's crontab requires both, whereas cron accepts either. The marker AND_WEEKDAY in the expression records this.
+        """
         assert self.cron is not None
         minute, hour, day, month, weekday = self.cron.split()
         if day.startswith("*") or weekday.startswith("*"):  # Cron then requires both to match anyway.
@@ -144,7 +148,8 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
         """Return both readings of a local time. They ascend if the clock repeats it, and descend if it skips it."""
         return local.replace(tzinfo=zone, fold=0).astimezone(UTC), local.replace(tzinfo=zone, fold=1).astimezone(UTC)
 
-    # In the first pass through a repeated hour, local times before `start` are still to come.
+    # If `start` is the first 02:40 of a night that repeats 02:00 to 03:00, the second 02:10 is still to come. So the search
+    # begins earlier by the length of the repetition. At any other time, the difference below is zero.
     _, start_in_second_pass = in_utc(start)
     search_start = start.replace(tzinfo=None) - (start_in_second_pass - start.astimezone(UTC))
     last_local_slot = search_start
@@ -152,7 +157,7 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
     for match in _naive_matches_after(cron, search_start):
         local = match
         first, second = in_utc(local)
-        while is_fixed_time and first > second:
+        while is_fixed_time and first > second:  # The clock skips this time, so take the first minute after the gap.
             local += timedelta(minutes=1)
             first, second = in_utc(local)
         if first > second:
@@ -176,7 +181,12 @@ def _naive_matches_after(cron: str, start: datetime) -> Iterator[datetime]:
 
 
 def _same_slots(first: Timing, other: Timing) -> bool:
-    """Compare enough consecutive run times to cover a day, and then the first run time of each day for four years."""
+    """
+    Return whether two timings have the same run times, judging by a sample.
+
+    The first 2,880 run times cover every time of day, even for a schedule that runs each minute. After those, the first run
+    time of each day shows whether the dates differ. Four years of days include a leap day.
+    """
     now = datetime.now(UTC)
 
     def upcoming_slots(timing: Timing) -> list[datetime]:
@@ -277,6 +287,7 @@ def _cron_problem(expression: str) -> str | None:
     except CronSimError as error:
         name = str(error).removeprefix("Bad ")  # The message is "Bad minute", for example.
         expected = FIELD_VALUES.get(name, "valid values")
+        # cronsim gives the same message for a wrong value and for a descending range, so the error explains both.
         example = SPLIT_RANGES.get(name, SPLIT_RANGES["hour"])
         return f"{str(error).lower()}. Expected {expected}. A range must ascend: write {example}."
     except StopIteration:
