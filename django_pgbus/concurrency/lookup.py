@@ -40,6 +40,7 @@ def jobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
     if problem := count_problem("limit", limit, MAX_JOBS):
         raise ValueError(f"{problem}.")
     try:
+        # A renamed task keeps its old path as its default key, so `meant_by()` turns the new path into the old one.
         stored_key = stored(default_keys.meant_by(key, Limit.option))
         rows = lookup_sql.JOBS_OF_KEY.rows(key=stored_key, limit=limit, **_tenant_params(limit))
     except SynchronousOnlyOperation as error:
@@ -58,10 +59,11 @@ def _tenant_params(limit: int) -> dict[str, Any]:
     Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants.
 
     The statement reads three lists: the slots' holders, the due parked jobs, and the parked jobs that are due later.
-    `reach` is how many rows it reads of each list before it filters them by tenant.
+    `reach` is how many rows it reads of each list before it filters them by tenant. Without tenants, it drops no row, so
+    `limit` rows are enough.
     """
     for name, middleware in installed().items():
         if isinstance(middleware, TenantAware):
-            tenant = middleware.capture() or ""
+            tenant = middleware.capture() or ""  # The statement uses "" for the public schema.
             return {"middleware": name, "tenant": tenant, "tenant_json": json.dumps(tenant), "reach": MAX_JOBS}
     return {"middleware": None, "tenant": None, "tenant_json": None, "reach": limit}

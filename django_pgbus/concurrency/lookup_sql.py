@@ -19,7 +19,8 @@ def _safe_json(text: str) -> str:
 # The tenant that `job` stores in its payload, under the name of the tenants' `middleware`. It is '' for the public schema.
 _JOB_TENANT = f"coalesce({_safe_json('job.payload')} -> 'context' ->> %(middleware)s::text, '')"
 
-# JSON can spell a name with or without Unicode escapes, so `_JOB_TENANT` has two possible values for the wanted tenant.
+# A payload may spell the tenant's name with or without Unicode escapes. `_safe_json()` garbles the escapes, so the wanted
+# name is compared both as it is and garbled in the same way.
 # `#>> '{}'` converts a JSON string to text.
 _PLAIN_NAME = "%(tenant)s::text"  # such as müller
 _ESCAPED_NAME = _safe_json("%(tenant_json)s::json::text") + " #>> '{}'"  # such as m/u00fcller
@@ -33,6 +34,7 @@ _OF_TENANT = f"""(
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.
+# OFFSET 0 keeps the planner from merging this into the outer query, so that it stays one lookup for each slot.
 _SLOT_HOLDER = f"""
     SELECT {_COLUMNS},
            CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,

@@ -218,7 +218,8 @@ class ClaimStats:
     """
     An event claim: the record that a handler is handling, or has handled, an event. `message_id` is its job's id.
 
-    For a pending claim, `leased_until` is the end of the lease, and `silent` is True if that lease has expired.
+    For a pending claim, `processed_at` is the last heartbeat, `leased_until` is the end of the lease, and `silent` is True
+    if that lease has expired.
     """
 
     event_id: UUID
@@ -298,6 +299,7 @@ def _lease_interval() -> str:
 
 
 def _copy(row: Any) -> Copy:
-    # A parked handler job always waits for a newer worker.
+    # The statements do not read `waits_for`, because a handler's job is parked for only one reason: a worker lacked the
+    # code or a capability to run it. `WAITS_FOR` is the value for that reason.
     waits_for = requirements.WAITS_FOR if row.place == "parked" else ""
     return Copy(**row._asdict(), waits_for=waits_for)

@@ -5,6 +5,10 @@ Lists are ordered by job id, which is the publishing order. An event id has no o
 
 A search for `text` reads up to `reach` rows of an index, and returns up to `most`. A count reads `limit` + 1 rows, so
 that the caller can tell whether there are more. An inner ORDER BY follows an index, which lets the LIMIT end the scan.
+
+An event claim is pending until it has a `completed_at`. A pending claim is `silent` if its own lease and that of its job
+(`holder`) have both expired, which means that its worker has stopped sending heartbeats. `LEASES_CAN_EXPIRE` is false for
+the length of one lease after PostgreSQL starts, because no worker could renew a lease while it was down.
 """
 
 from django_pgbus.postgres import Statement
@@ -29,9 +33,10 @@ def _first_copies(table: str, direction: str, condition: str = _MATCHES) -> str:
     """
     Return a query for the ids of the first `most` handler jobs of a table that meet the condition.
 
-    No index holds only these jobs in order, because every event would pay for it. The query looks among the first `reach`
-    jobs of any kind. If it finds too few, it also sorts `reach` rows of the partial (event_id, id) index, so that tasks
-    cannot hide the events. Those rows are the first ones if the event ids were generated, and a sample otherwise.
+    No index lists only the handler jobs by id, because it would add work to every event. So `near` searches the first
+    `reach` jobs of any kind. These may be mostly jobs of tasks. If `near` finds too few, the query also searches `reach`
+    rows of the (event_id, id) index, which has only handler jobs. Generated event ids rise with time, so those are the
+    right rows. If publishers chose the ids, they are only a sample.
     """
     jobs = f"SELECT id, event_id, topic, task FROM {table}"
     first = f"ORDER BY id {direction} LIMIT %(most)s::int"
@@ -272,8 +277,10 @@ SUBSCRIPTIONS = Statement(
 
 # Return the given handlers that none of the given workers has. A worker whose release is unknown may have any handler.
 # `declarations -> 'handler'` is {name: [module, terms, first name, aliases]}, and a worker also runs the jobs of an alias.
-# A release with the same `core` that no worker has run is the same code, as `migrate` has seen it. It may list more
-# handlers, which a worker imports for their first job.
+#
+# `migrate` and a worker can store the same code as two releases, because they have imported different modules. The two
+# have the same `core` hash, and that of `migrate` has no `worked_at`. Its handlers count too, because the worker imports
+# a handler when its first job arrives.
 MISSING_HANDLERS = Statement(
     sql="""
     WITH running AS (
@@ -359,9 +366,7 @@ _UNROUTED_TOTAL = """
     ) AS first
 """
 
-# Count the event claims in each state. A pending claim is `silent` if its lease and its job's lease have both
-# expired, which means that its worker has stopped sending heartbeats. The single row also counts the skipped jobs and the
-# events that matched no handler.
+# Count the event claims in each state. The single row also counts the skipped jobs and the events that matched no handler.
 COUNTERS = Statement(
     sql=f"""
     SELECT skipped.skip_reasons, skipped.skip_amounts, skipped.skip_rows, skipped.skip_last_at,
@@ -450,7 +455,8 @@ CLAIMS = Statement(
     """
 )
 
-# List the claims of all handlers on one event. A pending claim is `silent` if its lease and its job's have expired.
+# List the claims of all handlers on one event.
+# BETWEEN is used instead of `=` so that only the (event_id, handler) index can provide the sort order.
 OF_EVENT = Statement(
     sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,

@@ -102,6 +102,8 @@ def _declare_release(*, rebinds: bool, waits_for_locks: bool) -> int:
 
     Only `migrate` and a worker's start restore the subscriptions that an operator has removed (`rebinds`). A worker's later
     writes, such as after reconnecting, leave them removed, and do not send `subscriptions_declared` again.
+
+    Without `waits_for_locks`, a subscription that stays locked raises the database's lock timeout error.
     """
     own_handlers = HANDLERS.declared()
     reconciling.reconcile(own_handlers=own_handlers, rebinds=rebinds, waits=waits_for_locks)

@@ -17,7 +17,10 @@ def purge_claims(bookmark: Bookmark | None = None) -> int:
     """
     Delete claims that were completed more than `IDEMPOTENCY_TTL` ago, and return the number deleted.
 
-    A claim is kept while a job or dead letter exists for the same event and handler.
+    A claim is kept while a job or dead letter exists for the same event and handler, which could otherwise handle the
+    event again. A renamed handler's claims have its old name, so its jobs keep all claims of their event.
+
+    `bookmark` records where the last call stopped, so that this one does not read the kept claims again.
 
     Locks: processed_events (SKIP LOCKED).
     """
@@ -44,6 +47,9 @@ def sum_counts() -> int:
     """
     Merge the `EventCount` rows that have the same status, reason and name, and return the number of rows merged.
 
+    Publishers and workers insert new rows instead of updating a total, so that they never wait for a lock. One call merges
+    up to `MAX_ROWS` groups of rows, and up to `MAX_MERGED_ROWS` rows in all.
+
     Locks: event_counts (SKIP LOCKED).
     """
     return int(sql.SUM_COUNTS.row(limit=MAX_ROWS, rows=MAX_MERGED_ROWS).rows)
@@ -58,8 +64,8 @@ def purge_counts() -> int:
     return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
-# A sweep that handles a full batch of rows runs again at once. It is skipped while the condition that `needs` names in
-# `sql.IN_USE` is false.
+# A sweep that handles `batch` rows runs again at once, since more may be left. With `resumes`, it is passed a `Bookmark` to
+# continue where it stopped. `needs` names a condition in `sql.IN_USE`, and the sweep is skipped while that is false.
 SWEEPS: Final = (
     Sweep("reconcile subscriptions", interval=10, function=reconciling.reconcile, needs="subscriptions_in_deploy"),
     # An old release can also expire while no deploy is in progress, which ends its subscriptions.

@@ -50,7 +50,7 @@ def compiled(pattern: object) -> Pattern:
     """Return the compiled pattern, or raise InvalidTopic if the pattern is not valid."""
     if not isinstance(pattern, str):
         raise InvalidTopic(f"A topic pattern must be a string, got {type(pattern).__name__}.")
-    return _compiled(str.__str__(pattern))
+    return _compiled(str.__str__(pattern))  # Unlike str(), this gives the value of a (str, Enum) member.
 
 
 @lru_cache(maxsize=4096)
