@@ -40,13 +40,13 @@ def after_migrate(using: str, *, is_flush: bool) -> list[str]:
 
 
 def delete_declarations(using: str) -> None:
-    """Delete the subscriptions of a kept test database."""
+    """Clear a test database that `--keepdb` reuses, so that the handlers of an earlier test run do not stay subscribed."""
     Subscription.objects.using(using).delete()
     Unbinding.objects.using(using).delete()
 
 
 def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
     """Before a fixture's event subscription is saved, delete any copy that `migrate` created under another id."""
-    if raw:
+    if raw:  # Django sets this while it loads a fixture.
         duplicates = Subscription.objects.using(using).filter(handler=instance.handler, pattern=instance.pattern)
         duplicates.exclude(pk=instance.pk).delete()

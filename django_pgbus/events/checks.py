@@ -35,4 +35,5 @@ def check_idempotency_ttl() -> Iterator[CheckMessage]:
 
 
 CHECKS: Final = (check_idempotency_ttl,)
+# These checks need the declared handlers, so they run only after the project's modules have been imported.
 CHECKS_AFTER_IMPORTS: Final = (check_names,)

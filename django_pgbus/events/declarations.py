@@ -50,7 +50,7 @@ def is_ours(path: str) -> bool:
 
 
 def _declared() -> dict[str, Declaration]:
-    """Return the handlers that belong to this process's release, by name."""
+    """Return the handlers of this process's release, by name. Only the test helpers register one without patterns."""
     return {
         handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
         for handler in list(handlers.values())
@@ -76,8 +76,8 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
     if handler is None:
         return None
     if handler.stored_name != name:
-        # The handler was renamed and is still found, for example through `old_name = new_name`. So it belongs to this
-        # release, even if only this lookup has imported it.
+        # The handler was renamed and is still found, for example through `old_name = new_name`. So let `_declared()`
+        # include it in this release, even if only this lookup has imported it.
         _imported_for_lookup.pop(handler.path, None)
     return handler.stored_name
 
@@ -91,8 +91,12 @@ HANDLERS: Final = Kind(
     declared=_declared,
     resolve=_resolve,
     stored=_subscribed_names,
+    # A job whose topic matches none of its handler's patterns in this code can wait for another release. This tells
+    # whether that release's patterns match the topic.
     handles=covers,
-    # Only workers store event claims, so an alias that is added after `migrate` still counts until one of them has run.
+    # Say a handler is moved, `migrate` warns of it, and only then is the alias `old_name = new_name` added. This still
+    # counts as a rename if no worker has run the release without the alias, because until then no event claim is stored
+    # under the new name.
     allows_late_alias=True,
 )
 KINDS: Final = (HANDLERS,)

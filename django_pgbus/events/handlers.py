@@ -80,6 +80,7 @@ class Handler:
 
 # The handlers declared in this process, by dotted path.
 handlers: dict[str, Handler] = {}
+# Lets a system check warn if a module defines two handlers at one path, where the second replaces the first.
 definitions: Final = Definitions()
 
 
@@ -147,7 +148,7 @@ def subscribe(
         _check_not_declared(handler)
         definitions.add(path, target, is_first=path not in handlers)
         handlers[path] = handler
-        if policy.transactional:
+        if policy.transactional:  # A system check warns if the project's models are outside the handler's transaction.
             transactional_paths.add(path)
         return target
 

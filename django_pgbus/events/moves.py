@@ -61,8 +61,9 @@ def _likely_moves(view: known.View) -> Iterator[tuple[_Subscriber, _Subscriber]]
         # A handler that has existed beside the old one cannot have taken its place.
         ruled_out = {first_name(other) for release in releases for other in release.declarations[HANDLERS.name]}
         if _may_belong_to_other_service(old, releases):
-            # Another service's handler stays subscribed for good, and would cause a warning at every `migrate`. But that of
-            # a renamed app looks the same, so warn once: before the new handler is subscribed.
+            # The old handler is either another service's, or was in an app that has been renamed. Only the second is a
+            # move, but both look the same. Rule out the handlers that are already subscribed, so that the warning appears
+            # once and not at every `migrate`.
             ruled_out.update(map(first_name, stored_patterns))
 
         for new in own_handlers:
@@ -71,11 +72,13 @@ def _likely_moves(view: known.View) -> Iterator[tuple[_Subscriber, _Subscriber]]
 
 
 def _may_belong_to_other_service(handler: _Subscriber, releases: list[known.Release]) -> bool:
+    """`releases` are those that declare the handler. If there are none, its service is unknown, so return True."""
     installed_apps = [config.name for config in apps.get_app_configs()]
     return not is_ours(handler.path) or all(release.is_other_service(installed_apps) for release in releases)
 
 
 def _look_alike(old: _Subscriber, new: _Subscriber) -> bool:
+    """Return whether `new` seems to be `old` after a move to another module, or after a rename within its module."""
     old_module, _, old_function = old.path.rpartition(".")
     new_module, _, new_function = new.path.rpartition(".")
     if old_function == new_function:

@@ -20,7 +20,7 @@ _first_name_cache: Final[dict[str, str]] = {}
 
 
 def first_names(view: known.View) -> dict[str, str]:
-    """Return the first name for every name and alias of a handler in these releases."""
+    """Return {name: first name} for the handlers of these releases, tracing renames through all releases and aliases."""
     return {name: identity.traced_first_name for name, identity in view.identities(HANDLERS.name).items()}
 
 
@@ -48,7 +48,8 @@ def first_name(name: str) -> str:
     """
     Return the name that a handler had before any rename.
 
-    Workers and their child processes query it once per name. Other processes return `name` unchanged.
+    Workers and their child processes query it once per name. Other processes make no query, and return `name`
+    unchanged.
     """
     if not _is_worker_or_child():
         return name

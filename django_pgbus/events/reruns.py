@@ -79,15 +79,18 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     """
     Enqueue a finished job's event for its handler, in the caller's transaction.
 
-    The job is a rerun, unless the handler is idempotent and has never completed the event (`is_repeat` is false). That
-    handler gets an ordinary job, which completes the claim, or is skipped if a duplicate handles the event first.
+    `is_repeat` says that the handler has completed this event before. The new job is a rerun, with one exception: an
+    idempotent handler that has not completed the event gets an ordinary job. That job completes the claim, or is skipped
+    if a duplicate handles the event first.
 
     Return None, and enqueue nothing, if a duplicate is running. That is possible once the completed claim has been purged.
 
     Locks: processed_events.
     """
     assert job.event_id is not None
-    constraints = Constraints(idempotent=True)  # Only such a job takes a claim, which a rerun needs with any handler.
+    # Reruns wait for each other through a claim, and only a job that is marked as idempotent takes one. So mark the job
+    # even if its handler is not idempotent.
+    constraints = Constraints(idempotent=True)
     if is_repeat or not handler.idempotent:
         # This marks the job as a rerun, and keeps it from older workers, which would skip it as a duplicate.
         constraints = constraints.requiring(requirements.EVENT_RERUN)

@@ -194,7 +194,8 @@ LOCK_SUBSCRIPTIONS = Statement(
     locks=("subscriptions",),
 )
 
-# `handlers` and `patterns` are parallel arrays that list everything that these handlers declare.
+# Unsubscribe handlers from the patterns that they no longer declare. The parallel arrays `handlers` and `patterns` list
+# the pairs to keep. Handlers that are not listed are left alone, because they may belong to another service.
 DROP_UNDECLARED_PATTERNS = Statement(
     sql="""
     DELETE FROM pgbus_subscriptions AS subscription
@@ -361,7 +362,8 @@ FIND = Statement(
     """
 )
 
-# Whether a pending claim has expired, and the run that took it no longer has a lease on its job.
+# Whether a pending claim has expired, and the run that took it no longer has a lease on its job. `LEASES_CAN_EXPIRE` is
+# false for one lease period after PostgreSQL starts, because no worker could renew a lease while it was down.
 _IS_ABANDONED = f"""(coalesce(claim.leased_until, '-infinity') < statement_timestamp()
                AND {LEASES_CAN_EXPIRE}
                AND NOT EXISTS (
@@ -563,7 +565,8 @@ _MAY_HAVE_SAME_HANDLER = f"({_HAS_SAME_HANDLER} OR {_HAS_RENAMED_HANDLER})"
 
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
-# reaches the limit. With joins it would read all jobs and all claims.
+# reaches the limit. With joins it would read all jobs and all claims. The limit is a subquery to hide it from the planner,
+# which might otherwise read and sort all old claims for each batch.
 #
 # A parked job keeps every claim of its event. It waits for newer code, which may have renamed its handler, and `renamed`
 # has only the names that this process knows.
@@ -640,7 +643,8 @@ PURGE_ORPHANED = Statement(
     locks=("processed_events",),
 )
 
-# 'unrouted' rows count the events of a topic that matched no handler. The counts of skipped jobs are not purged.
+# 'unrouted' rows count the events of a topic that matched no handler. The counts of skipped jobs are not purged,
+# because a counter metric reports them, which must not decrease.
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_event_counts
@@ -659,4 +663,6 @@ PURGE_COUNTS = Statement(
 
 _HAS_SUBSCRIPTIONS = "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"
 # The conditions under which the sweeps have work. A sweep with `needs="subscriptions"` runs only if a subscription exists.
+# `IS_DEPLOYING` holds for ten minutes after a worker has started or the last worker of a release has stopped, and while
+# there is a worker of pgbus 0.3.0.
 IN_USE = {"subscriptions": _HAS_SUBSCRIPTIONS, "subscriptions_in_deploy": f"{_HAS_SUBSCRIPTIONS} AND {IS_DEPLOYING}"}

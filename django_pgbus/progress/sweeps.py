@@ -12,7 +12,14 @@ MAX_ROWS: Final = 5_000  # the most progress rows that one call of `purge()` che
 
 
 def purge(bookmark: Bookmark | None = None) -> int:
-    """Delete progress that can no longer be read, and return the number of rows checked. Locks: progress (skipping)."""
+    """
+    Delete old progress unless its job is ready, running, archived or a dead letter. Check the rest again in a day.
+
+    Return the number of rows checked, because the sweep runs again at once after a full batch. `bookmark` records where
+    the last call stopped.
+
+    Locks: progress (skipping).
+    """
     return len(next_batch(sql.PURGE, bookmark, limit=MAX_ROWS))
 
 
