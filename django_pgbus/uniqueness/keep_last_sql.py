@@ -16,14 +16,20 @@ _COLUMNS = f"""id, delivery, task, queue, priority, batch_id, enqueued_at, const
 
 def _task_and_key(row: str) -> str:
     """Return the hash of a job's task and uniqueness key. It must match `duplicates_index()` in `queues/models.py`."""
+    # The key is cut out of the text, because the JSON operators refuse some valid documents, as with an escaped NUL.
     key = f"""split_part(split_part({row}.constraints::text, '"unique": {{"key": ', 2), ', "name": ', 1)"""
     return f"hashtextextended({key}, hashtextextended({row}.task, 0))"
 
 
-def _duplicates_in(table: str, place: str, is_waiting: str) -> str:
-    """Return the query for a page of the duplicates of `wanted`. `id + 0` keeps the planner off the primary key."""
+def _duplicates_in(table: str, extra_columns: str, is_waiting: str) -> str:
+    """
+    Return the query for a page of the duplicates of the job `wanted`, which is a row of the enclosing statement.
+
+    Only `keep_last` jobs outside a batch can be replaced, so the partial index has only those. `id + 0` makes the planner
+    use that index instead of the primary key.
+    """
     return f"""
-        SELECT {_COLUMNS}, {place}
+        SELECT {_COLUMNS}, {extra_columns}
         FROM {table} AS duplicate
         WHERE {_task_and_key("duplicate")} = {_task_and_key("wanted")}
           AND strpos(duplicate.constraints::text, '"unstarted_delivery": ') > 0
@@ -38,8 +44,8 @@ def _duplicates_in(table: str, place: str, is_waiting: str) -> str:
 # Read a page of duplicates for each of several jobs: the newest ready ones, and the newest due parked ones. The caller
 # pages from the newest to the oldest, by passing the lowest id that it has read as `below`.
 #
-# The subquery hides the limit, so the planner expects to need a tenth of the rows. It then reads them in index order, even
-# if it underestimates a frequent key.
+# `_duplicates_in()` writes its LIMIT as a subquery. The planner cannot see that value, and expects to need a tenth of the
+# rows. It therefore reads them in index order, even if it underestimates how many jobs have the key.
 DUPLICATES = Statement(
     sql=f"""
     SELECT wanted.nth, found.*

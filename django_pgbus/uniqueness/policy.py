@@ -63,6 +63,7 @@ class Unique(Rule):
     def conflict(self, task: AnyTask) -> str | None:
         """Return the reason for an InvalidTask if the task's other options rule this one out, or else None."""
         limit = getattr(task, "limit", None)
+        # "keep_last" promises that the newest call runs, but a concurrency limit that does not block can refuse that call.
         if self.on_conflict == "keep_last" and isinstance(limit, Rule) and limit.may_reject:
             return (
                 f'has on_conflict="keep_last", but the task {limit.phrase}, so the last call could be lost. '
@@ -109,7 +110,8 @@ class BoundKey(Bound):
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
-        match terms:  # Only a "keep_last" job has this form. In any other, `unstarted_delivery` is ignored.
+        # "keep_last" is stored as "reject" plus `unstarted_delivery`, so that older workers can still read the rule.
+        match terms:
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return cls(
                     key=key, name=name, strategy="while_executing", on_conflict="reject", unstarted_delivery=number
