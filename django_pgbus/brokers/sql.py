@@ -94,8 +94,9 @@ SAVE_STATE = Statement(
     locks=("inboxes",),
 )
 
-# Deletes one batch of old ids. `after` is the `reached` of the previous batch, and the subquery hides the limit from the
-# planner; see `next_batch()`.
+# Deletes one batch of old ids. `after` is the latest `reached` of the previous batch, so that the scan skips the rows that
+# are already deleted. `LIMIT (SELECT ...)` hides the limit from the planner, which without statistics would otherwise read
+# and sort all expired rows for each batch.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_inbox_messages
@@ -133,5 +134,6 @@ INBOXES = Statement(
 )
 
 
-# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+# The sweep that purges ids is skipped while this condition is false, that is, while the table is empty. `max()` reads the
+# newest row, whereas a search for any row could first pass many that were purged.
 IN_USE = {"inbox_messages": "(SELECT max(received_at) FROM pgbus_inbox_messages) IS NOT NULL"}

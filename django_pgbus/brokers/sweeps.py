@@ -14,7 +14,10 @@ MAX_ROWS: Final = 10_000
 
 def purge_ids(bookmark: Bookmark | None = None) -> int:
     """
-    Return the number of ids deleted. A message that arrives again after that is no longer recognised as a duplicate.
+    Delete a batch of the ids that are older than `INBOX_RETENTION`, and return how many.
+
+    A message that arrives again after that is no longer recognised as a duplicate. `bookmark` remembers where the previous
+    batch ended.
 
     Locks: inbox_messages (SKIP LOCKED).
     """

@@ -33,6 +33,7 @@ def insert(inbox: str, refused: Sequence[tuple[str, Incoming, RefusedMessage]]) 
         payloads=texts(_payload(inbox, *refusal) for refusal in refused),
         reasons=texts(verdict.reason for _, _, verdict in refused),
     )
+    # The ids are issued in the order of `refused`, but RETURNING promises no order.
     return sorted(id for (id,) in rows)
 
 

@@ -119,7 +119,8 @@ class Examiner:
         payload = prepare_call(task, job.args, job.kwargs)
         # Ordered jobs of all tasks form one group, so that they get their ids in the order of the messages.
         is_ordered = rules.keeps_order(task)
-        # Late jobs are stored apart, because a job cannot replace an expired one that the same statement inserts.
+        # A job that arrives after its deadline still takes its key or slot. A fresh job can take that from an expired
+        # holder, but not if one statement inserts both. Late jobs therefore form their own group.
         is_late = job.expires_at is not None and job.expires_at <= self._now
         group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after, is_late)
         document = self._document(job.context, message)

@@ -6,7 +6,11 @@ broker's *status* from time to time. Its `contact` holds that status and whether
 the batches of all inboxes of the process on one connection, and *saves* each inbox's contact and totals for operators.
 
 The broker numbers its messages with a *sequence*. A message is *dropped* if the broker's retention deletes it unread. The
-broker has *lost* data if it no longer has messages that it should have, as after a power cut.
+broker has *lost* data if it no longer has messages that it should have, as after a power cut. A message's
+*broker id* names it in the broker, and is not reused after such a loss. The *identity* is a random id that marks an inbox's
+subscription as this database's. A fetcher's `_known` holds it, with how far the inbox had read at the last status.
+
+Both classes inherit `_failures`, the number of their steps in a row that have raised an error.
 """
 
 from __future__ import annotations
@@ -44,6 +48,7 @@ class _RunningInbox:
 
     @property
     def has_news(self) -> bool:
+        """Whether a message was counted since the last save, or the status was read again, even with the same values."""
         return bool(self.unsaved_totals) or self.fetcher.contact.status is not self.saved_contact.status
 
 
@@ -107,7 +112,8 @@ class InboxLoop(ConnectedLoop):
                 fetcher.stop()
 
     def connected(self) -> None:
-        """Make the planner use indexes regardless of table statistics, and read the identities again."""
+        """Prepare a new database connection, and have the next step read the identities again."""
+        # Turn off sequential scans. One that was planned while a table was empty would stay in use as the table grows.
         BY_INDEX.hold()
         self._is_identified = False  # The database may have been replaced.
 
@@ -133,7 +139,7 @@ class InboxLoop(ConnectedLoop):
         finally:  # After a database error, a part of the batch may have committed.
             inbox.unsaved_totals += batch.totals
             self._dead_lettered += batch.totals["dead_lettered"]
-            self.close_other_connections()
+            self.close_other_connections()  # A key function or a signal receiver may have used another database.
         inbox.received_at = time.monotonic()
         # Tell the worker that it may have new jobs before the batch leaves `fetched`. Otherwise `--burst` could find both
         # the inbox and the queues empty, and exit.
@@ -150,12 +156,13 @@ class InboxLoop(ConnectedLoop):
             return
         previous = inbox.saved_contact
         is_urgent = contact.failing_since != previous.failing_since or contact.lost_at != previous.lost_at
-        if is_urgent or (inbox.has_news and inbox.fetcher.draining):
+        if is_urgent or (inbox.has_news and inbox.fetcher.draining):  # A shutdown waits until the news is saved.
             interval = 0.0
         elif inbox.has_news:
             interval = BUSY_STATUS_SECONDS
         else:
-            interval = IDLE_STATUS_SECONDS + BUSY_STATUS_SECONDS  # The fetcher's next status normally comes first.
+            # Show operators that the worker is alive. The fetcher's next status normally causes a save before this.
+            interval = IDLE_STATUS_SECONDS + BUSY_STATUS_SECONDS
         if time.monotonic() >= inbox.saved_at + interval:
             state.save(inbox.fetcher.inbox.alias, contact, inbox.unsaved_totals, inbox.received_at)
             inbox.saved_contact = contact
@@ -171,6 +178,7 @@ MAX_BATCHES_AHEAD: Final = 2  # One batch is stored while the next is fetched.
 FETCH_SECONDS: Final = 0.5
 SHORT_FETCH_SECONDS: Final = 0.05  # under --burst, and while an acknowledgement is about to be due
 PENDING_FETCH_SECONDS: Final = 3.0  # under --burst, if the broker reports messages that a short fetch did not get
+# How often the broker's status is read while messages arrive, and while none do.
 BUSY_STATUS_SECONDS: Final = 5.0
 IDLE_STATUS_SECONDS: Final = 60.0
 MAX_BACKOFF_SECONDS: Final = 5.0
@@ -188,7 +196,8 @@ class Fetcher(Loop):
         self.fetched: deque[list[Incoming]] = deque()  # A batch stays here until it has been stored.
         self.stored: deque[list[Incoming]] = deque()
         self.contact = BrokerContact()
-        self.empty_at = float("-inf")  # It is the start of an empty fetch, because a message may arrive before its end.
+        # When the last empty fetch began. Its end would be too late, because a message may have arrived meanwhile.
+        self.empty_at = float("-inf")
         self.draining = False
         self.is_unavailable = False  # `--burst` does not wait for such a broker, and exits with 1.
         self._known = KnownInbox(identity="", is_new=False)  # Nothing is fetched until `identify()` replaces this.
@@ -213,10 +222,12 @@ class Fetcher(Loop):
 
     def step(self) -> float:
         """Acknowledge the stored batches, fetch the next, and return the seconds until the next step."""
-        is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
+        # Check this first. Otherwise the InboxLoop could store the last batch just after the acknowledgements below, and a
+        # shutdown would take that batch for acknowledged.
+        has_stored_last_batch = self.draining and not self.fetched
         transport = get_transport(self.inbox.broker)
         self._acknowledge_stored(transport)
-        self._has_acknowledged_last_batch = is_last
+        self._has_acknowledged_last_batch = has_stored_last_batch
         if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
             return MAX_WAIT_SECONDS  # The InboxLoop wakes this thread when it has an identity or has stored a batch.
 
@@ -269,9 +280,9 @@ class Fetcher(Loop):
 
     def _fetch(self, transport: Transport) -> list[Incoming]:
         subscription = self.inbox.subscription
-        # A busy broker needs longer than the short timeout to deliver a full batch of a backlog.
         has_backlog = self.contact.status is not None and (self.contact.status.pending or 0) >= BATCH_SIZE
-        # This thread also acknowledges, so a long wait would hold up the batches that are in progress.
+        # Wait only briefly under `--burst`, which should exit soon, or if this thread has earlier batches to acknowledge.
+        # A backlog is the exception, because a busy broker needs longer than that to deliver a full batch.
         is_short = (self._burst or self.fetched or self.stored) and not has_backlog
         messages = transport.fetch(subscription, BATCH_SIZE, SHORT_FETCH_SECONDS if is_short else FETCH_SECONDS)
         # An empty fetch ends a burst, but a busy broker may only have missed the short timeout.
@@ -292,14 +303,14 @@ class Fetcher(Loop):
         broker_ids = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
         # The broker once had these messages, so it has lost data if their sequences are gone or name other messages.
         if transport.recover(subscription, [broker_id for broker_id in broker_ids if broker_id]):
-            # The broker has lost data. Forget its old ids and sequences, or the next check would report that again.
+            # Forget the old ids and sequences, or the next check would report the same loss again.
             self._known = known = KnownInbox(known.identity, known.is_new)
             self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
             signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
-            self._batch_to_acknowledge_again = []  # Their receipts may now name other messages.
+            self._batch_to_acknowledge_again = []  # The acknowledgements could now apply to other messages.
         batch = self._batch_to_acknowledge_again
         self._batch_to_acknowledge_again = []
-        if batch:
+        if batch:  # It was stored, but the broker was unavailable when it was first acknowledged.
             transport.acknowledge(batch)
         self._read_status(transport, known)
 
@@ -307,10 +318,10 @@ class Fetcher(Loop):
         previous_status = self.contact.status
         status = transport.status(self.inbox.subscription).since(known.read_sequence)
         if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
-            # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
-            # This inbox has missed them all the same.
+            # The inbox has never reached the broker before, and has acknowledged none of the messages that it still has.
+            # The inbox has thus missed all earlier ones, although the broker counts no drops for a new subscription.
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
-        if self._known is known:  # Otherwise the database has just been replaced.
+        if self._known is known:  # Otherwise the InboxLoop has just set another database's identity, which must stay.
             self._known = KnownInbox(
                 known.identity,
                 is_new=False,
@@ -318,7 +329,7 @@ class Fetcher(Loop):
                 read_sequence=status.read_sequence or 0,
             )
         self._status_at = time.monotonic()
-        # The state may be saved before the first fetch ends. Without a contact, the inbox would still count as new.
+        # The state may be saved before the first fetch ends. Without `answered_at`, the inbox would still count as new.
         answered_at = self.contact.answered_at or self._status_at
         self.contact = self.contact._replace(status=status, answered_at=answered_at)
         # Fetching resets this number, so report it now. If the previous status had it too, the loss is already reported.
@@ -326,10 +337,15 @@ class Fetcher(Loop):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
 
     def _status_interval(self) -> float:
-        """Return how old the status may be. A message that comes and goes between two readings counts as dropped."""
+        """
+        Return the seconds between two readings of the status.
+
+        A message that arrives and is deleted between two readings can count as dropped, even if it was for another inbox.
+        The status is therefore read often if a size limit can delete messages at any moment, and several times within
+        `max_age`, the time for which the broker keeps a message.
+        """
         if (status := self.contact.status) is None:
             return 0.0
-        # A size limit can delete messages at any moment, and an age limit once `max_age` has passed.
         is_busy = self._received_at > self._status_at or status.pending or status.unacknowledged
         has_size_limit = status.discards_old and (status.max_messages or status.max_bytes)
         seconds = BUSY_STATUS_SECONDS if is_busy or has_size_limit else IDLE_STATUS_SECONDS

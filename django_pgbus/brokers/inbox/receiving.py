@@ -5,7 +5,8 @@ A batch normally takes one transaction. Each further task whose enqueue locks ke
 order only within one statement. A transaction that fails is split in halves, until the message at fault is alone.
 
 A message's *verdict* is its effect: a job, an event, a stream entry, or a refusal, which is stored as a dead letter. A
-*group* is the jobs that one statement can insert.
+*group* is the jobs that one statement can insert. A job is *rejected* if a uniqueness key or a limit keeps it out. Unlike a
+refusal, that leaves no dead letter.
 """
 
 from __future__ import annotations
@@ -125,7 +126,7 @@ def _transactions(items: Sequence[_InboxItem]) -> list[list[_InboxItem]]:
         if isinstance(item.verdict, JobToEnqueue) and item.verdict.takes_locks:
             group = item.verdict.group
             first_group = first_group or group
-        # The part None has everything that locks no key, and the first group that does.
+        # The first group that locks keys joins the items that lock none, so that most batches take one transaction.
         parts[None if group == first_group else group].append(item)
     return list(parts.values())
 
@@ -163,9 +164,10 @@ def _is_outage(error: BaseException) -> bool:
 
 def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -> Counter[str]:
     """Record the ids and store the effects of the new ones, in one transaction. Return the number of each outcome."""
-    # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
+    # Inside the caller's transaction, as in a project's tests, a `lock_timeout` would outlast this function.
     is_own_transaction = not connections[database()].in_atomic_block
-    first_by_id = {item.id: item for item in reversed(items)}  # A batch can contain duplicates too.
+    first_by_id = {item.id: item for item in reversed(items)}  # If a batch repeats an id, only its first item counts.
+    # `bounded()` has the server end the transaction if this worker freezes, so that its locks are freed.
     with transaction.atomic(using=database()), bounded():
         if is_own_transaction and lock_timeout:
             set_lock_timeout(lock_timeout)
@@ -202,6 +204,7 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
         for (id, _), job, outcome in zip(group, jobs, outcomes, strict=True):
             if isinstance(outcome, Enqueued):  # Nobody needs its TaskResult.
                 continue
+            # With `create.INBOX`, a rejected job gives an error even if its rule would drop it without raising.
             if isinstance(error := create.result_of(job, outcome, create.INBOX), Exception):
                 rejections.append((id, job.task, error))
     return rejections
@@ -213,8 +216,8 @@ def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
     for _, similar_verdicts in groupby(verdicts, key=lambda verdict: (id(verdict.task), verdict.document)):
         first, *others = similar_verdicts
         payloads = [verdict.payload for verdict in (first, *others)]
-        default_keys.prepare(first.task)
-        # Keys depend on the tenant, which here comes from the message's context.
+        default_keys.prepare(first.task)  # The task's default key may take a query, and `new_jobs()` must run none.
+        # Each tenant has its own keys. The sender's tenant is not active in this thread, so read it from the payload.
         with tenant_keys.of_job(first.document.around(first.payload.text)):
             jobs += create.new_jobs(first.task.get_backend(), first.task, payloads, first.document, is_received=True)
     return jobs

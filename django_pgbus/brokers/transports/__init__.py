@@ -55,6 +55,7 @@ def get_transport(alias: str = "default") -> Transport:
 
 def _is_under_test() -> bool:
     """Return whether Django's test environment is set up, or a test started this worker."""
+    # Django has no public flag for this. `saved_data` exists from `setup_test_environment()` until its teardown.
     state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
     return hasattr(state, "saved_data") or "PGBUS_DATABASES_UNDER_TEST" in os.environ
 

@@ -98,7 +98,12 @@ class BrokerStatus:
     is_waiting: bool | None = None  # A reader has received everything, and is waiting for more.
 
     def since(self, read_sequence: int) -> BrokerStatus:
-        """Return this status without the dropped messages up to an earlier `read_sequence`, which nobody missed."""
+        """
+        Return this status with `dropped_unread` limited to the messages after `read_sequence`.
+
+        `read_sequence` is from an earlier status. The inbox had been sent all its messages up to there, so it missed none
+        of those. If it is past the stream's end, the broker has lost data since, and the sequences cannot be compared.
+        """
         if not self.dropped_unread or read_sequence > self.last_sequence:
             return self
         deleted_since = self.first_sequence - 1 - read_sequence
