@@ -157,6 +157,7 @@ FOLD = Statement(
     again=("batches",),
 )
 
+# Mark a batch as finished, and return what its callbacks need. The caller has locked the batch and found no outstanding job.
 FINISH = Statement(
     sql="""
     UPDATE pgbus_batches AS batch
@@ -222,7 +223,8 @@ FIND_MISSING_MEMBERS = Statement(
     """
 )
 
-# The sweep passes the last `reached` as `after`, so that it does not read the index entries of deleted rows again.
+# The sweep passes the last `reached` as `after`, so that it does not read the index entries of deleted rows again. The
+# subquery hides the limit from the planner, which might otherwise read and sort all expired rows.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_batches

@@ -112,7 +112,11 @@ def member_counts(id: int) -> Places:
 
 
 def first_members(ids: Iterable[int], most: int) -> list[tuple[int, list[int]]]:
-    """Return (batch id, the lowest `most` job ids) for the dead, the unfinished and the finished jobs of each batch."""
+    """
+    Return up to three pairs of (batch id, job ids) for each batch: for its dead, its unfinished and its archived jobs.
+
+    Each pair has the lowest `most` ids of its group. A group without jobs is left out.
+    """
     return [(row.id, row.ids) for row in sql.FIRST_MEMBERS.rows(ids=sorted(ids), most=most)]
 
 

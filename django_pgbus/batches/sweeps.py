@@ -72,6 +72,8 @@ class OrphanedCounts:
         return count
 
 
+# The numbers are the seconds between runs. A sweep that is given `MAX_ROWS` runs again at once if it has deleted that many.
+# `needs="batches"` skips a sweep while no batch is unfinished.
 SWEEPS: Final = (
     Sweep("finish batches", 5, BatchFinisher().sweep, needs="batches"),
     Sweep("purge batches", 120, purge_batches, MAX_ROWS, resumes=True),

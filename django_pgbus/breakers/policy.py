@@ -39,7 +39,7 @@ class CircuitBreaker(Rule):
     decorator = "circuit_breaker"
     example = "CircuitBreaker(on=ConnectionError)"
     phrase = "has a circuit breaker"
-    covers_backlog = True
+    covers_backlog = True  # The breaker also applies to jobs that were enqueued before a deploy added it.
 
     on: ExceptionClasses
     key: Key | None = None
@@ -75,11 +75,15 @@ class CircuitBreaker(Rule):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BoundBreaker(Bound):
-    """The breaker key of one job. The terms are only shown: a worker applies those that its own code declares."""
+    """
+    The breaker key of one job, with the task's `after` and `at_most` at the time of the enqueue.
+
+    The stored values are for display. A worker applies them only if its own code is too old to declare the breaker.
+    """
 
     option = "breaker"
     waits_for = "breaker"
-    requires = frozenset({"breaker"})
+    requires = frozenset({"breaker"})  # A worker whose django-pgbus has no breakers must not run the job.
     texts = Texts(
         title=_("Circuit breaker"),
         state=_("waiting for its circuit breaker"),

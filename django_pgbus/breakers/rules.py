@@ -14,8 +14,9 @@ from django_pgbus.tasks.task import decorator_for
 
 T = TypeVar("T", bound="Callable[..., Any] | AnyTask")
 
-RULES: Final = (CircuitBreaker,)
-STORED: Final = (BoundBreaker,)
+RULES: Final = (CircuitBreaker,)  # as tasks declare them
+STORED: Final = (BoundBreaker,)  # as jobs store them, with their keys
+# Workers list this capability, so that they may claim the jobs that require it.
 SUPPORTED: Final = BoundBreaker.requires
 
 
@@ -32,6 +33,6 @@ def circuit_breaker(
     `on` is required. `key` is a string, or a function that builds one from the task's arguments. Without it, all jobs of the
     task share one breaker. Invalid options raise InvalidTask when the task is declared.
     """
-    if bare:
+    if bare:  # Without parentheses, @circuit_breaker passes the decorated function here.
         raise InvalidTask("circuit_breaker takes keyword arguments only. Write @circuit_breaker(on=ConnectionError).")
     return decorator_for(CircuitBreaker(on=on, key=key, after=after, at_most=at_most))

@@ -6,7 +6,9 @@ A row of `pgbus_breakers` counts a key's consecutive failures, and is deleted by
 *offers* a job as the probe by moving it to its queue. From the probe's claim, `next_at` is its start. It keeps its *turn*
 for `at_most` seconds, which is also the longest wait between two probes.
 
-`waits_for || ''` hides the column from its indexes, so that the planner looks a job up by its id.
+`waits_for || ''` hides the column from its indexes, so that the planner looks a job up by its id. `OFFSET 0` and
+`LIMIT (SELECT ...)` also only steer the planner. A job with a breaker stores its `constraints` as
+`[[required features], {option: rule}]`.
 """
 
 from django_pgbus.postgres import Statement
@@ -24,7 +26,8 @@ _PACED_BY = f"""(
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
 # The seconds for which the probe keeps its turn, provided that it still has its lease or waits for a rate limit. The value
-# is not positive if there is no probe, or if its time is up.
+# is not positive if there is no probe, or if its time is up. `_NEXT_IN` is normally minus the seconds since the probe's
+# start. It is positive if another job's TryLater has moved `next_at` into the future, and `least()` leaves that out.
 _PROBE_LEFT = f"""CASE WHEN EXISTS (
     SELECT FROM pgbus_messages AS message
     WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
@@ -88,7 +91,7 @@ SAVE = Statement(
     again=("breakers",),
 )
 
-# The last condition selects the index `pgbus_blocked_turns`.
+# The NOT IN excludes no further row. It repeats the condition of the partial index `pgbus_blocked_turns`, to select it.
 _PARKED_FOR_KEY = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::text
               AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
 # The job with the fewest failures is the best probe. Jobs that always fail tend to be enqueued together, so the caller
@@ -100,8 +103,9 @@ _BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN ARRAY[delivery, nu
                  id IS DISTINCT FROM %(timer)s::bigint, parked_at, id"""
 
 # Lock the parked job of each unpaused queue that has failed least, the best first. Only the first and the last `reach` jobs
-# of a queue are compared. A job that fails goes to the end, so the others reach the front. Jobs of the rate key
-# `paced_by` are left out, and so are expired jobs.
+# of a queue are compared. A job that fails goes to the end, so the others reach the front. Jobs of the rate limit
+# `paced_by` are left out, because they could take the token for which the current probe waits. So are expired jobs, which
+# would end without calling the service.
 LEAST_FAILED = Statement(
     sql=f"""
     -- List the queues of the key's parked jobs, with one index lookup for each.
@@ -155,7 +159,8 @@ _FORGIVEN = """attempts = greatest(attempts - (%(attempts)s::int[])[array_positi
     WHERE id = ANY (%(ids)s::bigint[])"""
 
 # Give jobs that have reached the service again the `attempts` that the outage cost them, and remove the breaker's counts
-# from their stored errors. The lock order does not apply, because this transaction has inserted the rows.
+# from their stored errors. These jobs have just snoozed or suspended, so each is either delayed or parked. The lock order
+# does not apply, because this transaction has inserted the rows.
 FORGIVE = Statement(
     sql=f"""
     WITH delayed AS (UPDATE pgbus_delayed SET {_FORGIVEN})
@@ -184,9 +189,10 @@ _DELETE = f"""
     RETURNING breaker.key, breaker.name, {_SECONDS_OPEN} AS seconds
 """
 
-# After the successes of the jobs `ids`, close the breakers that one of them has probed, and forget the failures of the keys
-# `reset`. `claimed_at` has the latest claim among the successes of each of `keys`. A job that was claimed before its breaker
-# opened says nothing about the service now, whereas one that was claimed later has run as a probe.
+# The jobs `ids` have succeeded. `keys` has their keys, and `claimed_at` the time of the latest claim for each key.
+# - A closed breaker's row only counts failures. It is deleted if its key is in `reset`.
+# - An open breaker's row is deleted if a probe has succeeded: the current one (`probe_id`), or an earlier one, which is any
+#   job that was claimed after the breaker opened. A job that was claimed before that says nothing about the service now.
 SUCCEEDED = Statement(
     sql=f"""
     WITH mine AS (

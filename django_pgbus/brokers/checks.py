@@ -74,7 +74,7 @@ def _files(broker: BrokerConfig) -> Iterator[CheckMessage]:
     for key in ("TLS_CA", "TLS_CERT", "TLS_KEY", "CREDENTIALS_FILE"):
         path = getattr(broker, key.lower())
         if path and not (os.path.isfile(path) and os.access(path, os.R_OK)):
-            # A secret may have been given in place of its path.
+            # The other two values are not shown, because the secret itself may have been given in place of its path.
             shown_path = f" {path!r}" if key in {"TLS_CA", "TLS_CERT"} else ""
             yield Warning(
                 f"The {key}{shown_path} of the broker {broker.alias!r} is not a readable file.",
@@ -114,9 +114,9 @@ def _allowed_streams(inbox: InboxConfig) -> Iterator[CheckMessage]:
 
 
 def _loops(inbox: InboxConfig) -> Iterator[CheckMessage]:
-    """Report relays that send a stream to the inbox that appends to it. A computed subject cannot be checked."""
+    """Report relays that send a stream to the inbox that appends to it. Relays without a fixed subject are skipped."""
     for relay in declared():
-        # With `topic`, the inbox publishes an event instead of appending.
+        # A relay with a `topic` cannot form this loop: the inbox publishes its messages as events, and appends nothing.
         if relay.broker != inbox.broker or relay.stream not in inbox.streams or relay.topic is not None:
             continue
         if (subject := relay.default_subject()) and inbox.subscription.takes(subject):
