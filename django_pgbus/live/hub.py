@@ -53,9 +53,8 @@ class Feed:
         self.hub = hub
         self.clients: set[Any] = set()
         self.poll_requested = asyncio.Event()
-        self.polled = (
-            asyncio.Event()
-        )  # `_run()` sets and clears it at once, so a wait always lasts until the next poll ends.
+        # `_run()` sets and clears this at once, so a wait always lasts until the next poll ends.
+        self.polled = asyncio.Event()
         # An empty context, because the task outlives the request that started it.
         self.task = asyncio.create_task(self._run(), context=contextvars.Context())
 
@@ -73,7 +72,7 @@ class Feed:
             self.poll_requested.clear()
             has_more = await self.poll()
             self.polled.set()
-            self.polled.clear()
+            self.polled.clear()  # The waiting clients still wake up, and their next wait lasts until the next poll.
             await asyncio.sleep(0 if has_more else began_at + MIN_POLL_SECONDS - time.monotonic())
             # A busy producer skips notifications, so a requested poll is followed by another, which finds those commits.
             if not (has_more or was_requested):

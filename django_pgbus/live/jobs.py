@@ -92,7 +92,7 @@ class State:
     failed: int = 0
     message: str = ""
     job_id: int | None = None
-    state: str = ""  # Celery's name for the status
+    celery_state: str = ""
     info_text: str = ""  # stands for `info` in comparisons, which not every value supports
     info: Any = field(default=None, compare=False, repr=False)
     value: Any = field(default=None, compare=False, repr=False)
@@ -108,9 +108,10 @@ def _subject(reference: Any) -> Subject:
         return Subject(batch=reference.id)
     if isinstance(reference, TaskResult) and is_foreign(reference):  # The id is from another task backend.
         return Subject()
-    if isinstance(reference, str) and results.parsed_id(reference) is None:  # It may be the id of a Celery task.
+    # A string that is no job id may be a Celery task's id. If Celery is not set up, the subject is empty.
+    if isinstance(reference, str) and results.parsed_id(reference) is None:
         return Subject(followed=external.follow(reference))
-    if not isinstance(reference, str) and (followed := external.follow(reference)):
+    if not isinstance(reference, str) and (followed := external.follow(reference)):  # a Celery result
         return Subject(followed=followed)
     ids = map(results.job_id_of, reference.job_ids if isinstance(reference, ChainResult) else [reference])
     return Subject(jobs=tuple(id for id in ids if id is not None))
@@ -158,7 +159,7 @@ def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:
         total=progress.total,
         message=progress.message or "",
         job_id=task.job_id,
-        state=task.state,
+        celery_state=task.state,
         info_text=repr(task.info),
         info=task.info,
         value=task.value,
@@ -169,7 +170,8 @@ def _canvas_state(
     canvas: external.Followed, readings: Mapping[str, external.Reading], jobs: Mapping[int, Any]
 ) -> State:
     """Return the state of a Celery task, or that of a canvas, whose `done` and `total` count tasks."""
-    if canvas.ids and readings.keys().isdisjoint(canvas.ids):  # An empty group is not unknown. It succeeds below.
+    # If Celery knows none of the tasks, the status is UNKNOWN. A group without tasks counts as successful instead.
+    if canvas.ids and readings.keys().isdisjoint(canvas.ids):
         return State()
     if len(canvas.ids) == 1 and not canvas.is_group:
         return _task_state(readings[canvas.ids[0]], jobs)
@@ -181,15 +183,16 @@ def _canvas_state(
         if not canvas.is_group:
             return replace(tasks[canvas.last[0]], done=total, total=total)
         values = [tasks[id].value for id in canvas.last]
-        return State("SUCCESSFUL", percent=100, done=total, total=total, state="SUCCESS", value=values)
+        return State("SUCCESSFUL", percent=100, done=total, total=total, celery_state="SUCCESS", value=values)
 
     failures = [task for task in tasks.values() if task.status == "FAILED"]
     done = sum(task.is_finished for task in tasks.values())
-    if failures and done == len(tasks):  # Nothing is left that could send the other tasks.
+    # The canvas fails only once every task that was sent has ended. No task is then left to send the remaining ones.
+    if failures and done == len(tasks):
         # Prefer a task that has a job, whose errors a template can show.
         current_task = next((task for task in failures if task.job_id), failures[0])
     else:
-        between_tasks = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
+        between_tasks = State("RUNNING", celery_state="STARTED") if done else State("READY", celery_state="PENDING")
         current_task = next((task for task in tasks.values() if task.status == "RUNNING"), between_tasks)
     percent = sum(100 if task.is_finished else task.percent or 0 for task in tasks.values()) // total
     return replace(current_task, percent=percent, done=done, total=total, failed=len(failures))
@@ -327,8 +330,8 @@ class JobClient(responses.Client):
 
     def _data(self, state: State) -> Any:
         data = {name: getattr(state, name) for name in FIELDS}
-        if state.state:
-            data["state"] = state.state
+        if state.celery_state:
+            data["state"] = state.celery_state
         if not self._template:
             return data
 
@@ -349,7 +352,7 @@ class JobClient(responses.Client):
             return task_result.errors if task_result else []
 
         # Celery's variables come first, so that the view's own `state` or `info` keeps its meaning.
-        celery_variables = {"state": data.pop("state"), "info": state.info} if state.state else {}
+        celery_variables = {"state": data.pop("state"), "info": state.info} if state.celery_state else {}
         context = {
             **celery_variables,
             **self._context,

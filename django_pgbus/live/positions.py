@@ -39,7 +39,8 @@ PAGE_BYTES: Final = 2 << 20
 # How long `position()` waits for the appends that are in progress. Afterwards it returns an earlier position.
 APPEND_WAIT_SECONDS: Final = 0.25
 APPEND_POLL_SECONDS: Final = 0.02
-# A browser gets every entry after its start, so `position()` goes back at most this far for lack of observations.
+# While an append is open, a process that has only just begun to observe may know only a very old final position. A browser
+# would be sent all entries since then. If there are more than this, `position()` returns an UNPROVEN cursor instead.
 MAX_REPEATS: Final = 10_000
 OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, a fence's observations count as old.
 # The identity of a cursor that no process can resume from. Its client is reset once its position is final.
@@ -140,8 +141,9 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
 def _reset(reader: _Reader, cursor: Cursor) -> Page:
     """Return the page that resets a reader, or an empty page if the reset must wait."""
     start = reader.final_cursor()
-    # While a long append hides the start, a page that reloads would only be reset again. An UNPROVEN cursor therefore
-    # waits until its position is final, or the head if a failover has left that lower.
+    # A browser gets an UNPROVEN cursor while a long append is open. If it reloaded before that append has ended, it could
+    # get another one and reload again. So its reset waits until its position is final, or the head if a failover has
+    # left that lower.
     lowest_start = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
     if start.identity == UNPROVEN or start.position < lowest_start:
         return Page(cursor)
@@ -150,7 +152,11 @@ def _reset(reader: _Reader, cursor: Cursor) -> Page:
 
 @contextmanager
 def _reading(name: str) -> Iterator[_Reader]:
-    """Lend a reader a copy of the stream's fence, so that threads need no lock. A lost update only repeats a check."""
+    """
+    Yield a reader with a copy of the stream's fence, and share that copy afterwards, so that threads need no lock.
+
+    If one thread overwrites another's fence, some positions merely have to be proven final again.
+    """
     shared_fence = _fences.get(name) or _Fence()
     reader = _Reader(name, replace(shared_fence, observations=list(shared_fence.observations)))
     yield reader
@@ -175,9 +181,9 @@ class _Reader:
         )
         self.state = state = rows[0]
         _check_connection(state)
-        if state.identity != fence.identity:
+        if state.identity != fence.identity:  # Positions may be issued again, so the old fence's proofs do not hold.
             self.fence = _Fence(server=state.server, identity=state.identity)
-            if fence.passable > after:  # The statement relied on what another server had proven.
+            if fence.passable > after:  # The statement may have skipped gaps because of those proofs.
                 return self.read(after, limit)
         if state.position is None:  # The only row describes the stream, and has no entry.
             anchor = _anchor(*state.earlier) if state.earlier else ""
@@ -197,7 +203,7 @@ class _Reader:
         before = max(after, self.fence.passable)
         self._observe()
         if self.fence.settled > before:
-            self.fence.may_pass_gaps(self._id)  # This raises `passable`, unless a partition is being attached.
+            self.fence.may_pass_gaps(self._id)  # `passable` catches up, unless a partition is being attached.
         return self.fence.passable > before
 
     def has_lost(self, after: int, page: Page) -> bool:
@@ -211,9 +217,9 @@ class _Reader:
 
     def is_intact(self, cursor: Cursor) -> bool | None:
         """
-        Return whether this server has issued no position of another server's cursor again, or None if that is still open.
+        Return whether a browser can resume here from another server's cursor, without missing an entry.
 
-        Call this after reading from the cursor.
+        Return None while an open append could still add an entry up to the cursor. Call this after reading from the cursor.
         """
         identity = self.state.identity
         earlier_position = self.state.earlier[0] if self.state.earlier else 0
@@ -231,13 +237,15 @@ class _Reader:
         deadline = time.monotonic() + APPEND_WAIT_SECONDS
         old_observations = set(self.fence.observations)
         while not self._observe():
-            # Wait only once for the same transactions, or a long one would slow down every request.
+            # Stop waiting for the open appends at the deadline, or at once if an earlier call has observed them already.
+            # Otherwise one long append would slow down every request.
             if time.monotonic() >= deadline or old_observations.intersection(self.fence.observations):
                 self.read(self.fence.settled)  # Consecutive visible entries are final too.
                 settled = self.fence.settled
                 self.read(settled, limit=0)
-                # Only the positions that were issued before this process observed count as repeats, since they may be
-                # long final. Refuse `settled` if a browser that starts there would get too many, or be reset at once.
+                # If this process began to observe late, `settled` can be very old. A browser that starts there is sent
+                # entries that its page already shows. Refuse that start if they are too many, or if retention may have
+                # removed some, which would reset the browser at once.
                 repeats = self.fence.head_when_observing_began - settled
                 if repeats > MAX_REPEATS or (repeats > 0 and self._may_have_expired(settled)):
                     return Cursor(self.state.head, UNPROVEN)
@@ -254,11 +262,13 @@ class _Reader:
         fence = self.fence
         head = self.state.head
         now = time.monotonic()
-        # Nobody observed the positions that were issued during a pause. `final_cursor()` limits how many it sends again.
+        # After a long pause, observing begins anew, because `settled` has not followed the appends in the meantime.
         if now - fence.observed_at > OBSERVING_PAUSE_SECONDS:
             fence.head_when_observing_began = head
         fence.head = head
         fence.observed_at = now
+        # `check_appenders()` advances `settled`. If appends are still open, it returns a transaction id above theirs. The
+        # fence keeps that id with `head`, so that a later check can prove `head` final once they have ended.
         if fence.settled < head and (xid_above_appenders := fence.check_appenders(self._id)):
             fence.observe(head, xid_above_appenders)
         return bool(fence.settled >= head)

@@ -47,10 +47,11 @@ class ViewContext:
         self._thread = threading.get_ident()
         self._language = translation.get_language()
         self._zone = timezone.get_current_timezone()
-        # The values of `_variables` when a call last had nothing to restore. While they stay, `run()` skips that check.
+        # The values that `_variables` had when `run()` last found the view's language and time zone still active. As long
+        # as the values are the same, it need not look at those two again.
         self._checked_values: list[Any] | None = None
-        # A coroutine has a connection object of its own, on which the middleware of django-tenants has selected nothing.
-        # Its default schema is not the view's choice, so there only a tenant's schema is remembered.
+        # A sync view's schema is remembered even if it is the public one. An async view has its own connection object, which
+        # the middleware of django-tenants never saw. There the public schema is only a default, so it is not remembered.
         has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
         self._tenants = {
             connection.alias: tenants.selection(connection)
@@ -63,7 +64,8 @@ class ViewContext:
         if self._thread != threading.get_ident():
             self._variables.run(async_to_sync(_cross_threads))
             self._thread = threading.get_ident()
-        if self._is_unchanged():  # Reading the language and time zone costs more than most updates.
+        # This shortcut avoids reading the language and time zone, which costs more than rendering most updates.
+        if self._is_unchanged_since_check():
             return self._variables.run(function, *args)
         return self._variables.run(self._restore_and_call, function, args)
 
@@ -73,7 +75,7 @@ class ViewContext:
             await asyncio.create_task(_cross_threads(), context=self._variables)
             self._thread = threading.get_ident()
 
-    def _is_unchanged(self) -> bool:
+    def _is_unchanged_since_check(self) -> bool:
         if self._checked_values is None or len(self._checked_values) != len(self._variables):
             return False
         return all(map(operator.is_, self._checked_values, self._variables.values()))
@@ -88,8 +90,8 @@ class ViewContext:
                 stack.enter_context(timezone.override(self._zone))
             for alias, selection in self._tenants.items():
                 stack.enter_context(tenants.selected(connections[alias], selection))
-            # Later calls can skip all this only if any change would show in `_variables`. A tenant is selected on the
-            # connection, and an older asgiref changes the language and time zone in place.
+            # If nothing had to be restored, later calls can skip this method until `_variables` changes. That is unsafe with
+            # a tenant, which is stored on the connection, or with an older asgiref, whose changes do not show there.
             if _COPIES_KEEP_LOCALS and not (lacks_language or lacks_zone or self._tenants):
                 self._checked_values = list(self._variables.values())
             return function(*args)

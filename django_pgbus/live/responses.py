@@ -153,7 +153,8 @@ def _lifetime(request: Any, shared: hub.Hub) -> float:
     """Return the seconds for which a response stays open. They are random, so that responses do not end together."""
     seconds = hub.MAX_RESPONSE_SECONDS
     _, port = request.scope.get("server") or (None, None)
-    # Only Django's test client, which has no server to stop, gives the port as a string.
+    # A stopping server waits for its open responses, so they must be short if the hub cannot watch for that stop. Only
+    # Django's test client, which has no server to stop, gives the port as a string.
     if not isinstance(port, str) and not shared.watch(port):
         seconds = min(seconds, hub.UNWATCHED_RESPONSE_SECONDS)
     return seconds * random.uniform(0.75, 1)  # noqa: S311
@@ -198,16 +199,19 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
             if is_last:  # This response ends alone, so the browser may return soon.
                 chunk += _spread_retry(request, clients=1)
             elif (clients := len(_open_clients)) >= clients_for_next_retry:
-                # If the process is killed, all its browsers return together, so they get their delay in advance. It is
-                # sent again only when the clients have grown by half, and are too many for the shortest spread.
+                # If the process is killed, all its browsers would reconnect together. So each is sent a random delay in
+                # advance, from a range that grows with the number of clients. A new delay is sent once there are half as
+                # many clients again as that range was made for.
                 chunk += _spread_retry(request, clients)
                 clients_for_next_retry = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
-            is_last = is_last or server_stopping.done()  # All responses end together then, so the long delay must stay.
+            # A stopping server ends all responses together. It is checked only here, so that the short delay above does
+            # not replace the one that was sent in advance.
+            is_last = is_last or server_stopping.done()
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"
 
             for start in range(0, len(chunk), SLICE_BYTES):
-                # The server stops reading this generator while the client's socket is full.
+                # If the browser stops reading, its socket fills up and the `yield` never returns. The timer ends that wait.
                 timer = task.get_loop().call_later(hub.STALLED_SECONDS, task.cancel, "The live client stopped reading.")
                 try:
                     yield chunk[start : start + SLICE_BYTES]
@@ -219,9 +223,8 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
             chunk = await client.receive(feed)
             if chunk.startswith(b"event: reset\n"):
                 await _wait_for_turn_to_reset(feed.hub)
-                if (
-                    server_stopping.done()
-                ):  # Drop the event, since the page could not reload. The next process resets it.
+                # A stopping server could not serve the reloaded page. The browser's next request gets the reset instead.
+                if server_stopping.done():
                     return
     finally:
         leave()

@@ -113,7 +113,12 @@ def _is_valid_at_any_size(message: Outgoing) -> bool:
 
 
 async def _require_originals(connection: NatsConnection, duplicates: Sequence[dict[str, Any]]) -> None:
-    """Raise if a limit has deleted the original of a duplicate. A relay that is rewound to replace it must try again."""
+    """
+    Raise if the stream has called a message a duplicate, but no longer has the original.
+
+    A relay can be rewound to resend messages that the stream's limits have deleted. The stream may still remember their ids
+    and store nothing, so the relay must try again later.
+    """
     stream = await stream_info(connection)
     if stream["config"]["retention"] == "limits" and any(
         duplicate["stream"] == connection.config.stream and duplicate["seq"] < stream["state"]["first_seq"]
@@ -252,11 +257,9 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
     # The server's own floor does not pass messages with other subjects until a later message is acknowledged. If nothing
     # waits for an acknowledgement, `delivered` is therefore the better floor.
     floor = consumer["ack_floor" if consumer["num_ack_pending"] else "delivered"]["stream_seq"]
-    # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
-    # With nothing pending, the whole stream therefore counts as read.
     delivered = consumer["delivered"]["stream_seq"]
     is_ahead = delivered > stream_status.last_sequence
-    if is_ahead:  # The stream may have grown since it was read.
+    if is_ahead:  # Either the stream has lost its end, or it has only grown since it was read above.
         is_ahead = delivered > (await stream_info(connection))["state"]["last_seq"]
     return replace(
         stream_status,
@@ -264,6 +267,8 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         unacknowledged=consumer["num_ack_pending"],
         acknowledged_floor=floor,
         dropped_unread=max(0, stream_status.first_sequence - 1 - delivered),
+        # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
+        # With nothing pending, the whole stream therefore counts as read.
         read_sequence=delivered if consumer["num_pending"] else stream_status.last_sequence,
         is_ahead=is_ahead,
         is_waiting=bool(consumer["num_waiting"]) and not consumer["num_pending"],
@@ -273,7 +278,7 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
 def _stream_status(stream: dict[str, Any], server_max_payload: int) -> BrokerStatus:
     config = stream["config"]
     state = stream["state"]
-    # With this option, a subject at its limit refuses new messages, so none is deleted.
+    # The status reports this limit only if it deletes messages. With this option, a full subject refuses new ones instead.
     per_subject = None if config.get("discard_new_per_subject") else _limit(config["max_msgs_per_subject"])
     last_stored_at = nanoseconds(state["last_ts"] if state["last_seq"] else stream["created"])
     return BrokerStatus(
@@ -298,7 +303,7 @@ def _stream_status(stream: dict[str, Any], server_max_payload: int) -> BrokerSta
 
 async def claim(connection: NatsConnection, subscription: BrokerSubscription, identity: str, *, force: bool) -> bool:
     """
-    Write the identity to the consumer's description, and return whether the consumer now has it.
+    Record a database's identity as the consumer's owner. Return False if it has another owner, unless `force` is true.
 
     NATS has no conditional update. If two databases claim at the same moment, the loser finds out at its next call.
     Workers call this regularly, so it also reverts changes to the consumer that would lose messages.
@@ -330,7 +335,7 @@ async def recover(connection: NatsConnection, subscription: BrokerSubscription, 
 
     After a power cut or a restore, a stream issues sequences again that its consumer has already passed. A sequence
     together with the time at which it was stored identifies a message, so comparing the time shows a loss even if the
-    stream has since grown past its former end.
+    stream has since grown past its former end. `seen` has both, as the `broker_id` of messages that the stream once had.
     """
     seen_messages = _parse_broker_ids(seen, connection.config.stream)
     stream = await stream_info(connection)
@@ -362,6 +367,7 @@ def _parse_broker_ids(broker_ids: Sequence[str], stream_name: str) -> set[_SeenM
 
 
 async def _is_replaced(connection: NatsConnection, stream: dict[str, Any], message: _SeenMessage) -> bool:
+    """Return whether the stream has lost the message and given its sequence to another, which has a different time."""
     if not message.sequence:  # The stream was empty then, so only a later time of creation shows a loss.
         return nanoseconds(stream["created"]) > message.stored_at + CREATED_TOLERANCE
     # A message that is deleted or may not be read proves no loss.
@@ -387,7 +393,8 @@ async def _move_back(connection: NatsConnection, stream: dict[str, Any], consume
     """
     floor = consumer["ack_floor"]["stream_seq"]
     start: dict[str, Any]
-    if stream["config"]["retention"] != "limits" or not floor:  # Such a stream keeps no acknowledged messages.
+    # With another retention, the stream deletes acknowledged messages, and with a floor of 0, there are none to skip.
+    if stream["config"]["retention"] != "limits" or not floor:
         start = {"deliver_policy": "all"}
     elif (stored_at := await _stored_at(connection, floor)) is not None and stored_at <= since:
         # The message at the floor is from before the loss, so the floor still holds.

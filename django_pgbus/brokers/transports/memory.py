@@ -144,7 +144,11 @@ class MemoryTransport(Transport):
                 self._positions[name].redeliver_at.pop(sequence, None)
 
     def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
-        """Leave `last_broker_id`, `read_sequence` and the fields after it at their defaults. Create a new subscription."""
+        """
+        Return the state of the stream and of the subscription, which is created if it is new.
+
+        This transport does not report `last_broker_id`, `read_sequence`, `is_ahead` or `is_waiting`.
+        """
         with self._changed:
             self._check_available()
             self._expire()
@@ -194,7 +198,7 @@ class MemoryTransport(Transport):
         """Clear the broker if the TestCase that used it has rolled back, for which Django sends no signal."""
         if not is_test_run():
             return
-        between_tests.catch_up()
+        between_tests.catch_up()  # A flush may have sent no signal either. This notices such a flush.
         if self._test is not None:
             connection, block = self._test
             if block not in connection.atomic_blocks:

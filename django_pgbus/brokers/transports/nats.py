@@ -73,11 +73,15 @@ class NatsTransport(Transport):
         return self._call(jetstream.status, subscription)
 
     def claim(self, subscription: BrokerSubscription, identity: str, *, force: bool = False) -> bool:
-        """Record the identity in the consumer's description, unless it names another database."""
+        """Record a database's identity as the consumer's owner. Return False if it has another, unless `force` is true."""
         return self._call(partial(jetstream.claim, force=force), subscription, identity)
 
     def recover(self, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
-        """Look for a stream that was replaced or has lost its end, and move the consumer back if necessary."""
+        """
+        Return whether the stream has lost messages, as after a restore. If so, move the consumer back so that it skips none.
+
+        `seen` has the `broker_id` of messages that the stream once had.
+        """
         return self._call(jetstream.recover, subscription, seen)
 
     def subscriptions(self) -> list[BrokerSubscription] | None:
@@ -162,9 +166,8 @@ class _LoopThread:
             # This server may be cut off from the rest of its cluster, so the next call tries another.
             if self._connection is connection:
                 self._connection = None
-            if isinstance(
-                error, StaleLimit
-            ):  # Repeat the send on a new connection, which learns the current size limit.
+            # Repeat the send on a new connection, which learns the current size limit.
+            if isinstance(error, StaleLimit):
                 return await self.call(operation)
             if not isinstance(error, TimeoutError):
                 return BrokerUnavailable(describe(error))

@@ -105,7 +105,8 @@ class NatsConnection:
         self.client: Client = _TolerantClient()
         self._parser = self.client._ps = _CountingParser(self.client)
         self.calls = 0  # The transport closes an abandoned connection only when this has returned to 0.
-        self.is_new = True  # No call has finished yet, so the server's size limit is current.
+        # The server announces its size limit on connecting. A send trusts that limit only until the first call has finished.
+        self.is_new = True
         self.prepared = Prepared()
         self.fetch_bytes = FIRST_FETCH_BYTES  # adapted to the speed of the link
         self.last_error: BaseException | None = None
