@@ -14,7 +14,7 @@ from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
 
 PART: Final = "counting of runs"  # names this work in the `loop_failed` signal
-FIRST_WRITE_SECONDS: Final = 1.0
+FIRST_WRITE_SECONDS: Final = 1.0  # the shortest time from the first unwritten run to its write
 MAX_WRITE_INTERVAL_SECONDS: Final = 2.0  # so that the current rates follow a change within seconds
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
@@ -40,7 +40,8 @@ class Counter:
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
         """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
-        # The first run since the last write schedules the next. After an idle period, that comes before a full interval.
+        # The first run after a write schedules the next write, one interval after the last. If the worker has been idle,
+        # that time has passed, so the write waits only briefly, to collect further runs.
         if not self._tally:
             self._next_write_at = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add
@@ -82,7 +83,7 @@ class Counter:
 
 def run_outcome_of(outcome: Outcome) -> RunOutcome:
     """Return the category under which an outcome is counted, unless the caller of `Counter.count()` overrides it."""
-    # The task expects this exception, as with Celery's `throws`, so the job does not count as dead.
+    # The job has raised an exception that its task declares as expected (Celery's `throws`), so it does not count as dead.
     if type(outcome) is DeadLettered and outcome.reason == EXPECTED:
         return RunOutcome.FAILED
     if type(outcome) is Rescheduled and outcome.is_snooze:

@@ -88,9 +88,8 @@ class Tally:
             sums.longest = ran_for
         ready_at = delivery.ready_at
         started_at = delivery.started_at
-        if (
-            ready_at is not None and started_at
-        ):  # The time of readiness can be unknown, and the start is 0 until a run begins.
+        # The wait is unknown if the job has no `ready_at`, or if its run never began, which leaves `started_at` at 0.
+        if ready_at is not None and started_at:
             waited = started_at - ready_at if started_at > ready_at else 0.0
             sums.wait_seconds += waited
             sums.wait[bisect_left(BOUNDS, waited)] += 1
@@ -114,7 +113,7 @@ class Tally:
         with transaction.atomic(using=database()), bounded():
             set_lock_timeout(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
             row_count = sql.COUNT.count(**_columns(self._sums))
-            self._sums = {}
+            self._sums = {}  # This precedes the COMMIT, so that the sums are gone even if that fails.
         return row_count
 
 
@@ -170,6 +169,11 @@ def percentile(counts: Sequence[int], q: float, longest: float | None = None) ->
 
 
 def _bucket_range(index: int, longest: float | None) -> tuple[float, float]:
+    """
+    Return a bucket's lower and upper bound in seconds, both capped at the `longest` duration that was measured.
+
+    The last bucket has no upper bound, so it ends at `longest`, or at its own lower bound if `longest` is unknown.
+    """
     low = BOUNDS[index - 1] if index else 0.0
     is_last = index >= len(BOUNDS)
     if longest is None:

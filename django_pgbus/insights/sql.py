@@ -129,8 +129,9 @@ ROLL_UP = Statement(
     locks=("run_counts",),
 )
 
-# Delete one batch of old rows. `after` is the `reached` of the previous batch, and the subquery hides the limit from the
-# planner; see `next_batch()`.
+# Delete one batch of old rows.
+# A batch starts at `after`, the highest `reached` that the previous batch returned. The subquery hides the limit from the
+# planner, which without statistics would read and sort all old rows for each batch.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_run_counts
@@ -321,17 +322,23 @@ RATES = Statement(
 
 
 def _per_second(column: str) -> str:
-    """Return the current rate of `column`. Ten seconds follow a drain closely, but hold too few runs of a quiet queue."""
+    """
+    Return the SQL for the rate of `column`, over rows that have an `age` and that are `is_current` for one minute.
+
+    The last ten seconds show a change quickly. With a count below 30 in the last minute, they hold too few runs for a
+    steady rate, so the whole minute is used.
+    """
     return f"""coalesce(
                CASE WHEN sum({column}) FILTER (WHERE is_current) < 30 THEN sum({column}) FILTER (WHERE is_current) / 60
                     ELSE sum({column}) FILTER (WHERE is_current AND age < interval '10 seconds') / 10
                END, 0)::float8"""
 
 
-# Compute each queue's runs and successes per second, from the rows that are not merged yet. `failing` looks further back,
-# because the pauses between retries grow. It is true if no run has succeeded for a minute, and one has failed since.
-# A queue that ran 700 jobs until ten seconds ago has no current runs, but `succeeded` is shown as "finished per minute", so
-# it then covers that minute.
+# Compute each queue's runs and successes per second, from the raw rows of the last minute (`is_current`).
+# `_per_second()` measures a busy queue over ten seconds, so its rate is 0 ten seconds after its last run. That would be
+# wrong for `succeeded`, which is shown as "finished per minute", so the CASE then uses the whole minute.
+# `failing` is true if a run has failed, and none has succeeded since then or in the last minute. It looks back five
+# minutes, because the pauses between retries grow.
 PACES = Statement(
     sql=f"""
     SELECT queue,

@@ -2,7 +2,8 @@
 Merge run statistics into coarser rows and delete old rows.
 
 Workers insert "raw" rows, which are merged by the minute and also added to the all-time "total" of their task and queue.
-Each sweep handles at most `MAX_ROWS` rows, and returns how many it merged or deleted.
+Each sweep handles at most `MAX_ROWS` rows, and returns how many it merged or deleted. A sweep that `resumes` gets a
+*bookmark*, which remembers where its last batch ended.
 """
 
 from __future__ import annotations

@@ -22,9 +22,8 @@ from django_pgbus.postgres.values import storable
 MAX_HEAD: Final = 8_000
 MAX_TAIL: Final = 24_000
 MAX_RECORD: Final = 6_000
-# A cut can leave a part of a secret that is too short to be recognized. This much more is cut after masking.
-CUT_MARGIN: Final = 500
-# Nothing reports the end of a log call in another thread, so its record stays pending only within these limits.
+CUT_MARGIN: Final = 500  # dropped on each side of a cut, after masking
+# A record from another thread stays pending only within these limits.
 MAX_PENDING_SECONDS: Final = 0.05
 MAX_PENDING: Final = 100
 
@@ -86,6 +85,7 @@ class Buffer:
             # which is then the better text, because it is redacted. An observed record keeps the text that was copied.
             written_message = None if pending.is_observed else getattr(record, "message", None)
             may_still_change = written_message is None and record.thread != threading.get_ident() and not has_run_ended
+            # Nothing reports the end of the other thread's log call, so the wait is limited by count and by time.
             if may_still_change and len(self.pending) < MAX_PENDING and _age(record) < MAX_PENDING_SECONDS:
                 return
             self.pending.pop(key, None)
@@ -130,4 +130,5 @@ def text_of(records: Iterable[_Record], scrub: Callable[[str], str], limit: int)
 
 
 def _mark_cut(start: str, cut_characters: int, end: str) -> str:
+    # A secret that was cut in two may not have been masked, so a margin on both sides of the cut is dropped too.
     return f"{start[:-CUT_MARGIN]} [{cut_characters + 2 * CUT_MARGIN} characters cut] {end[CUT_MARGIN:]}"

@@ -8,7 +8,10 @@ only once one of them has accepted it.
 The project's filters and formatters may *redact* a record, and the job's log must not show more than they do. The *owners*
 of a record are the handlers, or else the logger, that report to `_accepted()` when it has passed their filters. A record is
 *withheld* if it went only to an *unobserved* handler, which may redact it unseen. The buffer keeps the first records
-(`head`) and the last (`tail`). An *excerpt* is their text with the job's sensitive arguments masked.
+(`head`) and the last (`tail`). An *excerpt* is their text with the job's sensitive arguments masked. If a child of the
+process pool runs the job, the worker process has no records, only the excerpt that the child has *relayed* to it.
+
+A *log call* is one call such as `logger.info()`. `_expect()` notes it when its record is created, before any filter runs.
 """
 
 from __future__ import annotations
@@ -39,10 +42,10 @@ from django_pgbus.reprs import first_few
 # These report a job's start and end, which its page already shows.
 _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})
 # The modules of the exceptions that interrupt a job at any point, such as a timeout.
-_INTERRUPTING: Final = ("django_pgbus.exceptions", "billiard.exceptions")
-# Masking is slow, so a running job's next excerpt waits for this many times as long as the last one took.
+_INTERRUPT_MODULES: Final = ("django_pgbus.exceptions", "billiard.exceptions")
+# A running job's next excerpt waits for this many times as long as the last one took.
 _PAUSE_FACTOR: Final = 50
-_MAX_CALLS: Final = 20  # remembered per thread, because a filter or handler may log while it handles a record
+_MAX_LOG_CALLS: Final = 20  # remembered per thread, because a filter or handler may log while it handles a record
 _WITHHELD: Final = (
     "[Some lines were not stored, because they went only to a log handler that may redact them ({handlers}). "
     "Look for them in the project's own log.]"
@@ -57,19 +60,19 @@ class _Precedence(NamedTuple):
 
 
 @dataclass(eq=False, slots=True)
-class _Call:
+class _LogCall:
     """A log call whose record is stored only if one of `owners` accepts it."""
 
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
     original_record_id: int
     owners: Sequence[logging.Filterer]
-    unobserved: str  # Unless it is "", the record counts as withheld by this handler until an owner accepts it.
-    precedence: _Precedence | None = None  # of the stored text; None until an owner accepts the record
+    unobserved_handler: str  # Unless it is "", the record counts as withheld by this handler until an owner accepts it.
+    copied_precedence: _Precedence | None = None  # None until an owner accepts the record
 
 
 class _Thread(threading.local):
     def __init__(self) -> None:
-        self.calls: deque[_Call] = deque(maxlen=_MAX_CALLS)  # latest first
+        self.recent_log_calls: deque[_LogCall] = deque(maxlen=_MAX_LOG_CALLS)  # latest first
 
 
 _thread: Final = _Thread()
@@ -92,6 +95,7 @@ class _Process:
     lock = InterruptSafeLock()  # reentrant, because a signal handler or a finalizer may log
 
 
+# Another thread may hold the lock during a fork, and would never release it in the new process.
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=lambda: setattr(_Process, "lock", InterruptSafeLock()))
 
@@ -102,7 +106,9 @@ def install() -> None:
     if previous_factory is _Process.factory:
         return
 
-    @shielded  # `LogRecord()` catches `Exception` in places.
+    # `LogRecord()` catches `Exception` in places, and would swallow an interrupt such as a timeout. `shielded` delays the
+    # interrupt until the factory returns.
+    @shielded
     def factory(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = previous_factory(*args, **kwargs)
         # makeLogRecord() creates a record without a name.
@@ -125,15 +131,18 @@ def install() -> None:
 
 def _expect(log: Buffer, record: logging.LogRecord, owners: Sequence[logging.Filterer]) -> None:
     """Remember a log call until one of `owners` accepts its record."""
-    if unobserved := redaction.unobserved(record, owners):
+    # Nothing reports that no owner has accepted a record. It therefore counts as withheld from the start, and
+    # `_accepted()` takes that back.
+    if unobserved_handler := redaction.unobserved(record, owners):
         with _Process.lock:
-            if not log.withheld_by_handler[
-                unobserved
-            ]:  # The excerpt's note names the handlers, but does not count their records.
+            # An excerpt names the handlers that have withheld records, so only a handler's first record changes it.
+            if not log.withheld_by_handler[unobserved_handler]:
                 log.has_news = True
-            log.withheld_by_handler[unobserved] += 1
+            log.withheld_by_handler[unobserved_handler] += 1
     if owners:
-        _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners, unobserved))
+        _thread.recent_log_calls.appendleft(
+            _LogCall((record.created, record.lineno), id(record), owners, unobserved_handler)
+        )
 
 
 def _append(log: Buffer, key: object, pending: Pending) -> None:
@@ -144,26 +153,32 @@ def _append(log: Buffer, key: object, pending: Pending) -> None:
 
 
 def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
-    """Copy a record that has passed the filters of a handler or logger. Among several handlers, prefer a changed text."""
+    """Copy a record that has passed the filters of a handler or logger. Among handlers, prefer a redacted text."""
     job = threads.running_task_or_handler()
     if job is None or (log := log_of(job)) is None:
         return
-    call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
-    # An observer stays on its handler or logger, so it also reports records that `_expect()` did not register for it.
-    if call is None or owner not in call.owners:
+    # A filter may have replaced the record with a copy, so its log call is found by the time and the line number.
+    log_call = next(
+        (recent for recent in tuple(_thread.recent_log_calls) if recent.identity == (record.created, record.lineno)),
+        None,
+    )
+    # The owner of an earlier record goes on reporting, even records that `_expect()` did not note for it.
+    if log_call is None or owner not in log_call.owners:
         return
     pending = _formatted(record, owner)
-    precedence = _Precedence(pending.is_redacted_by_formatter, id(record) != call.original_record_id)
+    precedence = _Precedence(pending.is_redacted_by_formatter, id(record) != log_call.original_record_id)
     with _Process.lock:
-        if call.precedence is None:
-            call.precedence = precedence
-            if call.unobserved:
-                log.withheld_by_handler[call.unobserved] -= 1
-            _append(log, call, pending)
-        # On a tie the later text wins, because that handler's filter may have redacted the record in place.
-        elif call in log.pending and precedence >= call.precedence:
-            call.precedence = precedence
-            log.pending[call] = pending
+        if log_call.copied_precedence is None:  # This is the first owner to accept the record.
+            log_call.copied_precedence = precedence
+            # `_expect()` counted the record as withheld, in case only the unobserved handler got it. An owner has it too.
+            if log_call.unobserved_handler:
+                log.withheld_by_handler[log_call.unobserved_handler] -= 1
+            _append(log, log_call, pending)
+        # A further owner can replace the text until the buffer moves it from `pending` to its head or tail. On a tie the
+        # later text wins, because that handler's filter may have redacted the record in place.
+        elif log_call in log.pending and precedence >= log_call.copied_precedence:
+            log_call.copied_precedence = precedence
+            log.pending[log_call] = pending
 
 
 def buffer_of(job: Delivery) -> Buffer:
@@ -206,7 +221,7 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
             is_redacted_by_formatter=redacted_text is not None,
         )
     except Exception as error:
-        if type(error).__module__ in _INTERRUPTING:
+        if type(error).__module__ in _INTERRUPT_MODULES:  # A timeout, for example, must still stop the job.
             raise
         note = f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}."
         # The note counts as redacted, so that another handler's unredacted text cannot replace it.
@@ -220,6 +235,7 @@ def latest(job: Delivery) -> Excerpt | None:
     log = log_of(job)
     if log is None or not log.has_news or time.monotonic() < log.next_excerpt_at:
         return None
+    # Masking is slow, so the pause before the next excerpt grows with the CPU time that this one takes.
     began = time.thread_time()
     excerpt = _excerpt(job, log)
     log.next_excerpt_at = time.monotonic() + (time.thread_time() - began) * _PAUSE_FACTOR
@@ -232,6 +248,7 @@ def final(outcome: Outcome) -> Excerpt | None:
     log = log_of(job)
     if log is None or not (log.head or log.pending or log.relayed or log.withheld_by_handler):
         return None
+    # A job that is rescheduled without an error has not failed. It has snoozed, for example.
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
     if went_well and not _is_kept_after_success(job, log):
         return None

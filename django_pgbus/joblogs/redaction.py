@@ -116,20 +116,23 @@ def _shows(output: str, value: object) -> bool:
 
 def _writes_what_it_accepts(handler: logging.Handler, level: int) -> bool:
     """Return whether a record of this level is known to be written out once it has passed the handler's filters."""
-    if isinstance(handler, logging.NullHandler) or not _has_standard(handler, "filter", "handle", "emit"):
+    if isinstance(handler, logging.NullHandler) or not _has_standard_methods(handler, "filter", "handle", "emit"):
         return False
     if isinstance(handler, QueueHandler):
         listener = getattr(handler, "listener", None)  # dictConfig() sets it from Python 3.12.
         if not isinstance(listener, QueueListener):
             return False
-        if not (_has_standard(handler, "prepare", "enqueue") and _has_standard(listener, "prepare", "handle")):
+        if not (
+            _has_standard_methods(handler, "prepare", "enqueue")
+            and _has_standard_methods(listener, "prepare", "handle")
+        ):
             return False
         targets = [
             target for target in listener.handlers if level >= target.level or not listener.respect_handler_level
         ]
     elif isinstance(handler, BufferingHandler):
         flush_target = getattr(handler, "target", None)  # Only a MemoryHandler has one.
-        targets = [flush_target] if flush_target and _has_standard(handler, "flush") else []
+        targets = [flush_target] if flush_target and _has_standard_methods(handler, "flush") else []
     else:
         return True
     # The targets get the record later or in another thread, where no observer can tell its job.
@@ -140,10 +143,11 @@ def _writes_what_it_accepts(handler: logging.Handler, level: int) -> bool:
 
 def _changes_nothing(handler: logging.Handler) -> bool:
     is_layout = handler.formatter is None or type(handler.formatter).__module__ in _LAYOUT_MODULES
-    return is_layout and _has_standard(handler, "format") and not _has_filters(handler)
+    return is_layout and _has_standard_methods(handler, "format") and not _has_filters(handler)
 
 
-def _has_standard(owner: object, *methods: str) -> bool:
+def _has_standard_methods(owner: object, *methods: str) -> bool:
+    """Return whether these methods all come from modules known not to redact. An override in the project might."""
     return all(getattr(getattr(owner, name, None), "__module__", None) in _WRITING_MODULES for name in methods)
 
 

@@ -48,7 +48,8 @@ MAKE_ROOM = Statement(
     locks=("job_logs",),
 )
 
-# Each run has a row of its own, so a run that has lost its lease may still store its log.
+# Each run has a row of its own, so a run that has lost its lease may still store its log. `MAKE_ROOM` has
+# deleted the run's earlier row in the same transaction, so there is nothing to update.
 STORE = Statement(
     sql="""
     INSERT INTO pgbus_job_logs (job_id, delivery, attempt, head, cut, tail, updated_at, check_at)
@@ -60,8 +61,10 @@ STORE = Statement(
     """
 )
 
-# Deletes the due logs whose jobs are gone, whichever release deleted them, and postpones the check of the others.
-# `after` is the `reached` of the previous batch, and the subquery hides the limit from the planner; see `next_batch()`.
+# Deletes the due logs whose jobs are gone, and postpones the check of the others. It looks for the jobs itself, so it
+# works whichever version of django-pgbus has deleted them.
+# A batch starts at `after`, the highest `reached` that the previous batch returned. The subquery hides the limit from the
+# planner, which without statistics would read and sort all due rows for each batch.
 PURGE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (

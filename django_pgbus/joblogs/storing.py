@@ -55,6 +55,7 @@ class LogWriter:
                 if log_of(job) is not None and buffer_of(job).has_news and job.started_at <= latest_start
             ]
             jobs.sort(key=lambda job: buffer_of(job).next_excerpt_at)  # Those that have waited longest go first.
+            # `latest()` returns None for a job whose last excerpt is too recent. Its lines wait for a later write.
             self._write((job, log) for job in jobs[:MAX_LIVE_LOGS] if (log := capturing.latest(job)))
         return self._next_write_at - now
 

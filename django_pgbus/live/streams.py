@@ -4,7 +4,8 @@
 A *client* is one response, and its *cursor* is the position up to which it has read. A cursor's *identity* names the server
 that issued the position. Each event has a cursor as its id, after which a browser resumes when it reconnects. A `reset`
 event tells the browser that it may have missed entries, so that it reloads. Under ASGI, one *feed* polls the stream for all
-clients of the process, one *page* of entries at a time.
+clients of the process, one *page* of entries at a time. The *hub* runs the feeds' queries in a thread, and wakes a feed
+when its stream is appended to.
 """
 
 from __future__ import annotations
@@ -91,9 +92,9 @@ class StreamFeed(hub.Feed):
             self._trim()
             self._pages.append(_KeptPage(self.cursor.position, page))
         self.cursor = page.end
-        if (
-            page.has_more
-        ):  # A page that is not full has stopped at a gap, or is a reset. Poll again after the shortest pause.
+        # More entries may follow this page, so ask for an early poll. That matters if the page is not full, because it has
+        # stopped at a gap or is a reset: the feed then waits only for its shortest pause, and not for the usual interval.
+        if page.has_more:
             self.poll_requested.set()
         return len(page.entries) == PAGE_ENTRIES or page.size >= PAGE_BYTES
 
@@ -111,6 +112,7 @@ class StreamFeed(hub.Feed):
         return read_page(self.name, self.cursor)
 
     def _trim(self) -> None:
+        """Keep the newest pages, up to the one that reaches a memory limit, and drop the older ones."""
         entries = characters = 0
         for count, kept in enumerate(reversed(self._pages), 1):
             entries += len(kept.page.entries)
@@ -128,7 +130,8 @@ class StreamClient(responses.Client):
         self._cursor = cursor
         self._last_id = cursor  # where the browser would resume
         self._render = render
-        self._view = None if render is None else ViewContext()
+        # `render` runs after the view has returned, but needs the view's language, time zone and tenant.
+        self._view_context = None if render is None else ViewContext()
         self._has_caught_up = False
 
     def poll(self) -> Iterator[bytes]:
@@ -145,8 +148,8 @@ class StreamClient(responses.Client):
 
     async def receive(self, feed: StreamFeed) -> bytes:
         """Return the events of the next page, from the feed's memory if possible."""
-        if self._view:
-            await self._view.enter_event_loop()
+        if self._view_context:
+            await self._view_context.enter_event_loop()
         cursor = self._cursor
         page = feed.page_after(cursor)
         if page is not None:
@@ -164,7 +167,11 @@ class StreamClient(responses.Client):
         return self._events(page)
 
     def bookmark(self) -> bytes:
-        """Return a `position` event if entries were skipped. Firefox would ignore an id without an event."""
+        """
+        Return a `position` event if the cursor differs from the last id sent, as after entries that `render` skipped.
+
+        The browser then resumes from the cursor. Sending only the id would not do, because Firefox ignores it.
+        """
         return b"" if self._cursor == self._last_id else self._event("position", self._cursor, name="position")
 
     def _event(self, data: Any, id: Cursor | None, name: str = "") -> bytes:
@@ -179,8 +186,8 @@ class StreamClient(responses.Client):
             return self._event("reset", page.end, name="reset")
         if before is None:  # Without a cursor, the page has no entries. It only finds the position at which to start.
             return self.bookmark()
-        if self._view and page.entries:
-            return self._view.run(self._entry_events, page, before)
+        if self._view_context and page.entries:
+            return self._view_context.run(self._entry_events, page, before)
         return self._entry_events(page, before)
 
     def _entry_events(self, page: Page, before: Cursor) -> bytes:
