@@ -92,7 +92,7 @@ class State:
     failed: int = 0
     message: str = ""
     job_id: int | None = None
-    celery_state: str = ""
+    state: str = ""  # Only Celery tasks have one. The field names are part of an update's id, so keep them.
     info_text: str = ""  # stands for `info` in comparisons, which not every value supports
     info: Any = field(default=None, compare=False, repr=False)
     value: Any = field(default=None, compare=False, repr=False)
@@ -159,7 +159,7 @@ def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:
         total=progress.total,
         message=progress.message or "",
         job_id=task.job_id,
-        celery_state=task.state,
+        state=task.state,
         info_text=repr(task.info),
         info=task.info,
         value=task.value,
@@ -183,7 +183,7 @@ def _canvas_state(
         if not canvas.is_group:
             return replace(tasks[canvas.last[0]], done=total, total=total)
         values = [tasks[id].value for id in canvas.last]
-        return State("SUCCESSFUL", percent=100, done=total, total=total, celery_state="SUCCESS", value=values)
+        return State("SUCCESSFUL", percent=100, done=total, total=total, state="SUCCESS", value=values)
 
     failures = [task for task in tasks.values() if task.status == "FAILED"]
     done = sum(task.is_finished for task in tasks.values())
@@ -192,7 +192,7 @@ def _canvas_state(
         # Prefer a task that has a job, whose errors a template can show.
         current_task = next((task for task in failures if task.job_id), failures[0])
     else:
-        between_tasks = State("RUNNING", celery_state="STARTED") if done else State("READY", celery_state="PENDING")
+        between_tasks = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
         current_task = next((task for task in tasks.values() if task.status == "RUNNING"), between_tasks)
     percent = sum(100 if task.is_finished else task.percent or 0 for task in tasks.values()) // total
     return replace(current_task, percent=percent, done=done, total=total, failed=len(failures))
@@ -330,8 +330,8 @@ class JobClient(responses.Client):
 
     def _data(self, state: State) -> Any:
         data = {name: getattr(state, name) for name in FIELDS}
-        if state.celery_state:
-            data["state"] = state.celery_state
+        if state.state:
+            data["state"] = state.state
         if not self._template:
             return data
 
@@ -352,7 +352,7 @@ class JobClient(responses.Client):
             return task_result.errors if task_result else []
 
         # Celery's variables come first, so that the view's own `state` or `info` keeps its meaning.
-        celery_variables = {"state": data.pop("state"), "info": state.info} if state.celery_state else {}
+        celery_variables = {"state": data.pop("state"), "info": state.info} if state.state else {}
         context = {
             **celery_variables,
             **self._context,
