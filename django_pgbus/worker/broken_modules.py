@@ -41,7 +41,8 @@ class BrokenModules:
             if not is_needed:
                 continue
 
-            # Say `shop.tasks` has failed, but only imports the modules that have the tasks. Then try each of those.
+            # The module may not have been tried at the start, as when `shop.tasks` failed before it could import
+            # `shop.billing`, which has the tasks. Import it now to find out whether it is broken too.
             error = self._unchecked_errors.get(module) or _import_error(module)
             if error:
                 self._broken_at_start.add(module)
@@ -52,9 +53,10 @@ class BrokenModules:
 
     def note(self, need: Need | None) -> None:
         """
-        Record the broken module, if any, for which a job was parked. `need` describes the code that the job lacks.
+        Count a module as broken if a job was parked because its import failed. `need` is the code that the job lacks.
 
-        `check()` misses a module that is imported only on first use, and a job whose caller has chosen another queue.
+        This finds what `check()` misses: a module that is imported only on first use, or whose task was enqueued on a
+        queue other than its own.
         """
         if need is not None and need.broken_module:
             self.postponed_job_count += 1  # This makes a `--burst` exit with a failure.

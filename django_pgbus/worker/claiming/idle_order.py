@@ -43,7 +43,8 @@ def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
 
 
 def _share_a_queue(first: QueueGroupSpec, second: QueueGroupSpec) -> bool:
-    """For the groups "*" and "mail", both serve the name "mail", so try each pattern as if it were a queue's name."""
+    # A group lists patterns, so its queues are not known. Try each pattern as if it were a queue's name: the groups "*"
+    # and "mail" both serve "mail".
     patterns = (*first.queues, *second.queues)
     return any(first.serves(pattern) and second.serves(pattern) for pattern in patterns)
 

@@ -18,7 +18,7 @@ class Idleness:
 
     def __init__(self, lease_seconds: float, *, has_queues: bool) -> None:
         self._lease_seconds = lease_seconds
-        # The last poll found no claimed, ready or due job. A thread that reschedules a job also clears this.
+        # Polls set this. A claim that returns jobs clears it, and so does a thread that reschedules a job.
         self.found_nothing = False
         # The monotonic time at which the last poll that found nothing began. If any work has ended since then, the main
         # thread asks for another poll. A process without queues never polls, so infinity spares it that.

@@ -19,7 +19,7 @@ MICROSECONDS_PER_SECOND: Final = 1_000_000
 
 
 def _has_waited_behind_limit(job: Delivery) -> bool:
-    """Any job with constraints counts, if it was enqueued long before its claim."""
+    """This is a guess: any job with constraints, such as a limit, counts if it was enqueued long before its claim."""
     if job.constraints is None:
         return False
     # `claimed_at` is the database's time in microseconds since the epoch.

@@ -86,7 +86,7 @@ class RatePacer:
 
     def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
-        if self._backlogs[group].has_due:
+        if self._backlogs[group].has_due:  # A parked job could start now, and has yet to be claimed.
             return True
 
         # Each claimed job that waits for its token will need a thread, so only the free threads beyond that number are
@@ -116,7 +116,7 @@ class RatePacer:
         if not group.has_children:
             room = max(room, room_to_overtake)
 
-        # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.
+        # To save statements, claim in batches: wait while more rate-limited jobs are buffered than there is room to add.
         if group.threads.buffered_overtaking > room:
             return 0
 
