@@ -37,8 +37,7 @@ from django_pgbus.worker.django_setup import Project
 MAX_THREADS: Final = 1000
 MAX_TIME_LIMIT_SECONDS: Final = 366 * 86400
 MAX_NAME_LENGTH: Final = 63
-# How long the database may stall without failing a heartbeat, if the lease is long enough.
-TOLERATED_STALL_SECONDS: Final = 5.0
+MAX_HEARTBEAT_STALL_SECONDS: Final = 5.0
 # Celery's names for `--pool`, and the pool that each selects here.
 CELERY_POOLS: Final = {"prefork": PROCESS, "processes": PROCESS, "solo": PROCESS, "threads": THREAD}
 MINIMUM_BY_PLAN_FIELD: Final = {
@@ -81,7 +80,7 @@ class QueueGroupSpec:
     queues: tuple[str, ...]
     threads: int
     excluded: tuple[str, ...] = ()
-    children: int = field(default=1, compare=False)
+    children: int = field(default=1, compare=False)  # as `threads`, for the jobs that need the process pool
     takes_turns: bool = False  # With `-Q`, the order of `queues` gives none of them priority.
     # Whether the group may claim jobs before a thread is free for them. It is False for a group that is written with
     # ": 1", whose user expects the jobs in order: a prefetched job that is requeued would go to the end of its queue.
@@ -166,7 +165,7 @@ class ProcessPlan:
     child_max_jobs: int | None = None
     child_max_memory: int | None = None
     log_level: int | None = None  # of the `django_pgbus` logger, unless the project has set one
-    log_level_option: int | None = None  # Celery's loggers get this level too.
+    log_level_option: int | None = None  # Only an explicit `-l`, unlike `log_level`, also applies to Celery's loggers.
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
     # The consumer groups that the supervisor has imported, as (STREAM/GROUP, module). The process warns of those that it
     # should run but has not imported.
@@ -175,7 +174,8 @@ class ProcessPlan:
     # False in a replacement process, so that a subscription which an operator has removed stays so until the next start.
     restores_subscriptions: bool = True
     project: Project | None = None  # With None, the process sets Django up from the settings module alone.
-    # Pipes that let only the first process do a start-up step that is needed once; see `stages.once_per_worker()`.
+    # Some steps, such as a warning, are needed once per `runworker`. Each has a pipe with one byte, and the process that
+    # reads the byte does the step (`tickets.py`).
     tickets: dict[str, Connection] | None = None
 
     def __post_init__(self) -> None:
@@ -207,19 +207,19 @@ class ProcessPlan:
     @property
     def renewal_timeout(self) -> float:
         """Return the seconds that a heartbeat's statement may take."""
-        # The limit is normally half the interval. But with a heartbeat every 0.2 s, a stall of 100 ms would then fail it.
-        # So allow a longer stall, as long as it uses only a small part of the lease.
-        tolerated_stall = min(TOLERATED_STALL_SECONDS, self.lease / 6)
+        # The limit is normally half the interval. But with a heartbeat every 0.2 s, a database that stalls for 100 ms
+        # would then fail it. So allow a longer stall, as long as it uses only a small part of the lease.
+        tolerated_stall = min(MAX_HEARTBEAT_STALL_SECONDS, self.lease / 6)
         return max(self.beat / 2, tolerated_stall)
 
     @property
     def pool_sizes(self) -> list[int]:
-        """Return the number of threads of each queue group, followed by the number of children of each."""
+        """Return the sizes for the scoreboard: the threads of each queue group, followed by the children of each."""
         return [group.threads for group in self.queue_groups] + [group.children for group in self.queue_groups]
 
     @property
     def of_child(self) -> ProcessPlan:
-        """Return this plan with the limits of a child of the process pool. Those of the worker process win if set."""
+        """Return the plan for a child of the process pool. Its own limits apply only where the worker process has none."""
         return replace(
             self, max_jobs=self.max_jobs or self.child_max_jobs, max_memory=self.max_memory or self.child_max_memory
         )
@@ -350,7 +350,8 @@ def make_plan(
     defaults = pool_defaults or PoolDefaults()
     if queues is not None and not reload:
         defaults = _pool_defaults_of_features(pool) or defaults
-    # Translate Celery's names only after asking the features: `worker_concurrency` applies to "threads", not "thread".
+    # Translate Celery's names only after asking the features. The Celery integration tells its `--pool threads` from our
+    # `--pool thread`, and takes the number of threads from Celery's settings only for the former.
     if pool:
         pool = CELERY_POOLS.get(pool, pool)
 
@@ -380,6 +381,7 @@ def make_plan(
         reload=reload,
         pool=pool or settings.POOL,
         pool_option=pool,
+        # Besides a feature's tasks, these are the imported tasks that are declared with `pool="process"`.
         process_tasks=defaults.tasks.union(process_paths),
         prestarts_children=(pool or settings.POOL) == PROCESS or forks_tasks,
         child_max_jobs=_child_limit(child_max_jobs, defaults.max_jobs),

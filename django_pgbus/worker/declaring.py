@@ -61,14 +61,14 @@ class Declarer:
         self._first_heartbeat.wait(FIRST_HEARTBEAT_WAIT_SECONDS)
         sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
 
-        # Say an app's `tasks` module could not be imported at this process's start, which keeps the process from being
-        # ready. Earlier releases have stored the queues of that module's tasks. If this process serves none of them, it
-        # can be ready after all. The heartbeat tells the supervisor.
+        # A `tasks` module that failed to import at the start keeps this process from being ready. The check looks up which
+        # queues that module's tasks used in earlier releases. If this process serves none of them, it becomes ready, and
+        # the heartbeat that is woken here tells the supervisor so.
         self._broken_modules.check()
         self._wake_heartbeat()
 
-        # Only a worker's start restores the subscriptions that an operator has removed. Neither a repeat of this call nor
-        # this process's replacement may do so, which is why the supervisor is told.
+        # A subscription that an operator has removed must stay so until `runworker` is started again. So restore it only
+        # the first time. The report makes the supervisor turn the restoring off for this process's replacement too.
         subscription_count = subscriptions.declare_at_start(rebinds=self._restores_removed_subscriptions)
         self._restores_removed_subscriptions = False
         self._reporter.subscriptions_stored()

@@ -39,9 +39,9 @@ from django_pgbus.worker.console import flush_datadog, wait_for_queued_records, 
 # The names of threads that a fork does not miss. It does not need the worker's own threads, and Sentry and
 # `multiprocessing` restart theirs on first use.
 DISPENSABLE_THREADS: Final = re.compile(r"^pgbus-|sentry|^QueueFeederThread$")
-# A fork has its own copy of such a queue, and so needs its own listener.
+# A fork gets its own copy of a local queue, and so needs its own listener. With a shared queue, the parent's listener also
+# reads the fork's records.
 LOCAL_QUEUES: Final = (queue.Queue, queue.SimpleQueue)
-# Such a queue crosses processes, so the parent's listener also reads a fork's records.
 SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)
 NETWORK_HANDLERS: Final = (SocketHandler, SysLogHandler)
 REDIS_POOL_MODULES: Final = ("redis.connection", "valkey.connection")
@@ -65,7 +65,7 @@ class Inherited:
     """What a process had when it forked, and what the fork cannot use as it is."""
 
     sockets: list[OpenSocket]
-    threads: Counter[str]  # the threads that the fork should have, as `thread_names()` counts them
+    threads: Counter[str]  # by name; a fork starts without them
     listeners_to_restart: list[QueueListener]
     connected_handlers: list[SocketHandler | SysLogHandler]
 
