@@ -27,28 +27,28 @@ class DeadlineLoop(Loop):
 
     part = "deadlines"
 
-    def __init__(self, watch: TimeoutWatch, on_stuck: Callable[[], None], check_leases: Callable[[], float]) -> None:
-        """`check_leases` marks leases that were not renewed in time as lost, and returns the seconds until its next call."""
+    def __init__(self, watch: TimeoutWatch, on_stuck: Callable[[], None], expire_leases: Callable[[], float]) -> None:
+        """`expire_leases` returns the seconds until its next call."""
         super().__init__()
         self._watch = watch
         self._on_stuck = on_stuck
-        self._check_leases = check_leases
-        self._next_check_at = 0.0  # a monotonic time
-        self._next_step_at = float("inf")  # the monotonic time by which this loop expects to run again
+        self._expire_leases = expire_leases
+        self._next_lease_check_at = 0.0
+        self._step_expected_by = float("inf")
 
     def step(self) -> float:
         """Interrupt the jobs and stream handlers that have timed out, and return the seconds until the next deadline."""
         # Check for expired leases at fixed intervals, not on every step. Steps can be very frequent, because each job
         # that starts with a timeout wakes this thread.
-        if time.monotonic() >= self._next_check_at:
-            self._next_check_at = time.monotonic() + self._check_leases()
+        if time.monotonic() >= self._next_lease_check_at:
+            self._next_lease_check_at = time.monotonic() + self._expire_leases()
             # The server would end a transaction that sends nothing for long, as while a job's slow code runs in it.
             idle_transactions.keep_alive()
 
         # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give
         # them more time to stop before they count as stuck.
         now = time.monotonic()
-        if now > self._next_step_at + STALLED_AFTER_SECONDS:
+        if now > self._step_expected_by + STALLED_AFTER_SECONDS:
             self._watch.reprieve(now)
 
         # Only the end of the process can stop a run that is past its hard limit.
@@ -56,6 +56,6 @@ class DeadlineLoop(Loop):
         if stuck_runs:
             self._on_stuck()
 
-        next_due_at = min(self._watch.next_deadline(), self._next_check_at)
-        self._next_step_at = max(now + MIN_STEP_INTERVAL_SECONDS, next_due_at)
-        return max(MIN_STEP_INTERVAL_SECONDS, self._next_step_at - time.monotonic())
+        next_due_at = min(self._watch.next_deadline(), self._next_lease_check_at)
+        self._step_expected_by = max(now + MIN_STEP_INTERVAL_SECONDS, next_due_at)
+        return max(MIN_STEP_INTERVAL_SECONDS, self._step_expected_by - time.monotonic())

@@ -32,7 +32,7 @@ MAX_YIELD_SECONDS: Final = 300.0
 class _Delay(RunState):
     """Attached to a job whose success has been set aside."""
 
-    first_failed_at: float = field(default=math.inf, metadata=LOCAL)  # a monotonic time
+    first_failed_at: float = field(default=math.inf, metadata=LOCAL)
 
 
 def was_delayed(delivery: Delivery) -> bool:

@@ -43,9 +43,9 @@ class Dispatcher(ConnectedLoop):
         self._began = time.monotonic()
         self._due_at = {sweep.name: 0.0 for sweep in sweeps}
 
-        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed. `swept_at` is
-        # None until then, and afterwards the monotonic time of that moment.
-        self._never_finished = set(self._due_at)
+        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed. `swept_at` stays
+        # None until then.
+        self._sweeps_yet_to_finish = set(self._due_at)
         self.swept_at: float | None = None
 
     def step(self) -> float:
@@ -78,9 +78,9 @@ class Dispatcher(ConnectedLoop):
                 self._due_at[sweep.name] = time.monotonic() + PAUSE_BETWEEN_BATCHES_SECONDS
             else:
                 self._due_at[sweep.name] = self._next_run_at(sweep)
-                self._never_finished.discard(sweep.name)
+                self._sweeps_yet_to_finish.discard(sweep.name)
 
-        if self.swept_at is None and not self._never_finished:
+        if self.swept_at is None and not self._sweeps_yet_to_finish:
             self.swept_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.
         return max(0.0, min(self._due_at.values()) - time.monotonic())
 

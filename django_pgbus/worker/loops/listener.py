@@ -19,7 +19,7 @@ from django_pgbus import signals
 from django_pgbus.plugins.loops import Loop
 from django_pgbus.postgres.listen import Listener as Session
 
-SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # between test notifications that the listener sends to itself
+SELF_TEST_INTERVAL_SECONDS: Final = 60.0
 MAX_NOTIFICATION_WAIT_SECONDS: Final = 3600.0
 
 
@@ -37,7 +37,7 @@ class ListenLoop(Loop):
         self._session = Session()
         self._on_notifications = on_notifications
         self._on_connected = on_connected
-        self._next_test_at = 0.0  # monotonic time
+        self._next_test_at = 0.0
         # None until the present connection has been tested. The consumer relies on notifications only while this is True.
         self.is_receiving: bool | None = None
 
