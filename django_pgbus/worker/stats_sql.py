@@ -5,6 +5,10 @@ from django_pgbus.queues.stats_sql import RUNNING_IDS
 
 # For each of these unresponsive workers, tells whether it still holds a job, a range of stream entries or a retry entry.
 # A retry entry does not name its worker, so one whose lease has expired counts for every worker that ran its group.
+#
+# `worker.streams` lists those groups as text, such as "ledger/totals, orders/mail". The search puts the separator around
+# both the list and the name, so that only a whole name matches. `ORDER BY due_at` does not affect the result: it is the
+# order of the index on (group, status, due_at).
 HOLDS_WORK = Statement(
     sql=f"""
     WITH holders AS MATERIALIZED (

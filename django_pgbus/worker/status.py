@@ -135,8 +135,8 @@ class ProcessStatus:
         if self._completer.delayed.is_lasting or self._throttle.has_delayed_writes:
             return Shortage.DELAYED_WRITES
 
-        # A job was recently put off because its task's rules, such as a new limit, could not be added to it ("bound") or
-        # acquired.
+        # Say a task has gained a limit or a uniqueness key, and applying it to a job has failed. That job is snoozed, and
+        # the problem stays visible until its next try has had time to fail too.
         if time.monotonic() < self._completer.unbound_until:
             return Shortage.NEW_RULES
         return None

@@ -111,7 +111,7 @@ class StartError(NamedTuple):
     """The exception that ended a worker process, as `reporting_errors()` has reported it."""
 
     cause: str
-    database_unreachable: bool  # A later start may not meet the outage.
+    database_unreachable: bool  # An outage may pass, so it does not count as a failed start.
 
 
 @contextlib.contextmanager

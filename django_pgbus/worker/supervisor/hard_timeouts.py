@@ -131,7 +131,7 @@ class HardTimeoutMonitor:
             id=stuck_run.id,
             max_attempts=stuck_run.max_attempts or None,  # Shared memory has 0 for an unknown limit.
             ran_for=now - stuck_run.began,
-            claimed_at=stuck_run.claimed_at,  # This tells the delivery from others of the same job.
+            claimed_at=stuck_run.claimed_at,
         )
         supervised.kill_for_timeout()
 

@@ -44,7 +44,7 @@ from django_pgbus.worker.supervisor import process_group
 # The supervisor's main loop waits for each fork, so this is shorter than in the process pool.
 FORK_TIMEOUT_SECONDS: Final = 5.0
 INTERMEDIATE_EXIT_POLL_SECONDS: Final = 0.002
-MAX_DESCRIPTORS_IN_ARGUMENTS: Final = 64
+MAX_DESCRIPTORS_SENT_WITH_TARGET: Final = 64
 
 
 class Adopted:
@@ -229,7 +229,7 @@ def _send(channel: Connection, value: object) -> None:
 def _receive(channel: Connection) -> Any:
     """Return the value that `_send()` has sent: first its file descriptors, with one byte, and then its pickle."""
     with _as_socket(channel) as carrier:
-        _byte, descriptors, _flags, _address = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS_IN_ARGUMENTS)
+        _byte, descriptors, _flags, _address = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS_SENT_WITH_TARGET)
 
     class Unpickler(pickle.Unpickler):
         def persistent_load(self, description: Any) -> SharedArray | Connection:

@@ -65,25 +65,26 @@ class ReportedState:
         self.state: dict[str, Any] = {}  # the latest "state" report; see `ProcessStatus.for_supervisor()`
         self.state_report_count = 0
 
-        # Its work.
         self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # the held jobs, as id: (claimed_at, job)
         self._started_ids: set[int] = set()
         # The ids of the running jobs, as last read from the scoreboard. None if it is unread or not reliable.
         self.ids_on_scoreboard: frozenset[int] | None = None
         self.jobs_ended = 0  # settled or requeued
-        self.last_claimed_at = 0
+        self.last_claimed_at = 0  # The repair takes the jobs of later, unreported claims for jobs that never ran.
         # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
         self.stream_leases: dict[str, list[LeaseId]] = {}
 
-        # Why it exits.
+        # What decides how the supervisor handles the process's exit.
         self.is_recycling = False  # The supervisor then starts a replacement without waiting for the exit.
         self.announced_exit_code: int | None = None  # tells a deliberate exit from a crash
         self.timed_out: TimedOut | None = None  # `hard_timeouts.py` sets this too, for a process that it kills.
         self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
         self.failure: str | None = None  # why the process cannot run jobs, such as a thread that has died
+        # If an event loop has died, one of the async jobs on it may be the cause, so the repair makes them suspects.
         self.job_ids_on_dead_loop: set[int] = set()
 
-        # What the supervisor passes on to later processes.
+        # What the supervisor passes on to later processes. They must not restore an event subscription that an operator
+        # has removed since it was stored, and they start with a process pool if a task needs one.
         self.has_stored_subscriptions = False
         self.tasks_needing_pool: set[str] = set()
 
@@ -151,7 +152,7 @@ class ReportedState:
 
         A job that the scoreboard lists as running counts as started, even if the process has not reported its start.
         """
-        on_scoreboard = self.ids_on_scoreboard  # None if the scoreboard is not reliable
+        on_scoreboard = self.ids_on_scoreboard
         jobs = []
         for claimed_at, (id, delivery, suspect, constraint) in self._claims.values():
             is_running = None if on_scoreboard is None else id in on_scoreboard

@@ -66,7 +66,8 @@ REPAIR_WAIT_BEFORE_RESTART_SECONDS: Final = 5.0
 FIRST_RESTART_BACKOFF_SECONDS: Final = 0.25
 MAX_RESTART_BACKOFF_SECONDS: Final = 10.0
 HEALTHY_AFTER_SECONDS: Final = 10.0  # a process that ran this long resets the restart backoff
-# The same for a process whose thread failed. It allows for the tries to start the thread, and for the default grace period.
+# A process that exits because a thread has failed must have run longer to reset the backoff. Even if the thread never
+# starts, the process lives for a while: it first retries the start, and then drains for up to the grace period.
 HEALTHY_THREADS_AFTER_SECONDS: Final = 60.0
 # A process that exits this soon, and has done no job, is replaced with a backoff even if it has not crashed.
 QUICK_EXIT_SECONDS: Final = 1.0
@@ -258,7 +259,8 @@ class Supervisor:
         self._wait_and_read_reports()
         now = time.monotonic()
         self._record_iteration(now)
-        # The server ends idle transactions, and a background thread may be waiting for slow code inside one.
+        # PostgreSQL ends a background thread's transaction once it has been idle for the length of a lease. That thread
+        # may only be waiting for the project's code, such as a slow signal receiver, so restart PostgreSQL's timer.
         idle_transactions.keep_alive()
 
         requested_stage = self._shutdown.read_requests()
@@ -411,8 +413,8 @@ class Supervisor:
 
     def _kill_at(self, supervised: SupervisedProcess) -> float:
         """Return when to kill a process that has not exited. The time is infinite until a shutdown begins."""
-        # A process may wait beyond the grace period for a job that would not be run again. It then keeps writing the
-        # current time to `grace_extended_at`, which delays its own kill but not that of the other processes.
+        # An at-most-once job would be lost if it were interrupted, so its process waits for it beyond the grace period.
+        # The process then keeps writing the current time to `grace_extended_at`, which delays only its own kill.
         grace_ends_at = max(self._grace_ends_at, supervised.vitals.grace_extended_at)
         return grace_ends_at + SHUTDOWN_MARGIN_SECONDS
 
@@ -456,7 +458,7 @@ class Supervisor:
         # Kill the programs of its jobs before the repair, so that none of them overlaps the retry of its job.
         supervised.end_programs(orderly=is_orderly)
 
-        # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
+        # Unless the exit was orderly, a repair is needed even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
         if not is_orderly:
             seat.awaited_repair = Repair(
