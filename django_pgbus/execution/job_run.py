@@ -155,7 +155,7 @@ class Runner(Protocol):
         """Apply the job's hard time limit to a block that calls middleware."""
 
     def note_failure(self, error: BaseException) -> None:
-        """Receive the exception that fails an attempt."""
+        """Let the test helpers see the exception that fails an attempt, so that they can raise it in the test."""
 
 
 @dataclass(slots=True)
@@ -250,10 +250,11 @@ class JobRun:
         """
         Tell the features that the job has done its work for now, and has snoozed or suspended itself.
 
-        A circuit breaker counts that as a success. A job without constraints has no breaker.
+        A circuit breaker counts that as a success, because the job has reached its service. Other snoozes, such as an
+        uncounted retry, prove nothing of the kind. A job without constraints has no breaker.
         """
         if self.delivery.constraints is not None:
-            self.delivery.waits_after_work = True  # The breaker reads this to tell such a snooze from any other.
+            self.delivery.waits_after_work = True
             hooks.on_returned(self.delivery)
 
     def archive(self, success: Success) -> bool:
@@ -270,7 +271,8 @@ class JobRun:
             if not outcomes.is_rejected_data(error):
                 raise
 
-            # A deferred constraint fails only at the commit. It rejects the task's own writes, and not the result.
+            # If the COMMIT has raised the error, a deferred constraint has rejected the task's own writes. The result is not
+            # at fault, so the job may be retried.
             if has_reached_commit():
                 raise
 

@@ -57,7 +57,7 @@ def fail_timed_out(
 
     # The error was never raised, so it has no traceback. Store the job's last recorded stack, which shows where it hung.
     stack = stacks.read(id)
-    traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
+    stack_as_traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
 
     failure = describe(error)
     # A backoff function and the receivers read the error from the TaskResult.
@@ -65,10 +65,11 @@ def fail_timed_out(
         send_safely(invocation.runnable.record_failure, invocation, failure.path, failure.traceback)
 
     outcome = deciding.after_worker_killed(
-        invocation, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
+        invocation, error, stack_as_traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
     )
 
-    # The second argument of `store()` is the present time, so passing the run's own end leaves a retry its full delay.
+    # `store()` takes the present time, and shortens a retry's delay by the time since `outcome.ended`. Passing that same
+    # value leaves the delay whole.
     store = end.transition_for(outcome)
     was_discarded_by_id = store([outcome], outcome.ended)
     if id not in was_discarded_by_id:  # The claim has ended since it was read, so nothing was stored.

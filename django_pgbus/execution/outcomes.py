@@ -131,9 +131,12 @@ def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Req
 
 
 class ErrorDetails(RunState):
-    """What features add to the stored error of a run. A circuit breaker keeps its count of the job's failures there."""
+    """
+    The JSON members that features add to the entry of a failed run.
 
-    # `error_entry()` merges these in last, so they replace keys of the same name.
+    A circuit breaker stores its count of the job's failures this way, and reads it back from the job's errors later.
+    """
+
     members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
 
 
@@ -160,8 +163,10 @@ def outcome_of_failure(
     """
     Return a retry after `delay` seconds, or a dead letter if `delay` is None.
 
-    `retry` is given if a Celery task has retried itself, and has the job's next payload.
-    With `is_excused`, a retry that is stored as "snoozed" is still traced as a failure.
+    If a Celery task has retried itself, pass its request as `retry`, because that may change the job's arguments or queue.
+
+    An uncounted retry is stored with the reason "snoozed", so that it uses no attempt. Pass `is_excused` with it, or traces
+    would show a snooze instead of a failure.
     """
     delivery = invocation.delivery
     ran_for = ended - invocation.began
@@ -349,10 +354,9 @@ def snoozed(
 
 
 def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
-    """A step that only sleeps has no message key."""
     if wait is None:  # This is a plain snooze, and not a workflow's step.
         return False
-    if wait.key:
+    if wait.key:  # A step that only sleeps has no message key.
         return True
 
     # An async workflow can wait at several steps at once.
@@ -372,7 +376,7 @@ def is_rejected_data(error: BaseException) -> bool:
 
 
 def unencodable_result_error(error: BaseException) -> InvalidPayload:
-    """Return the InvalidPayload to store for `error`. Its message adds that the job is not retried."""
+    """Return the exception that fails a job when encoding its return value has raised `error`."""
     if isinstance(error, InvalidPayload):  # Its message already says what is wrong with the value.
         error.args = (f"{error} {NOT_RETRIED}",)
         return error

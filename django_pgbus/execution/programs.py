@@ -45,7 +45,12 @@ _PS_ZOMBIE_STATE: Final = "Z"
 
 
 class Programs(RunState):
-    """Whether a run has started a subprocess. If so, `stop_signal.py` may blame its failure on the worker's shutdown."""
+    """
+    Whether a run has started a program.
+
+    The signal that stops a worker may also reach the job's programs, and so make the job fail. `stop_signal.py` therefore
+    requeues such a job if it fails during a shutdown, instead of counting an attempt.
+    """
 
     were_started: bool = field(default=False, metadata=LOCAL)
 
@@ -65,7 +70,8 @@ def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any,
         if environment is None:  # It cannot be read, so let the program inherit it without a mark.
             return None
     else:
-        if not any(name in ("PATH", b"PATH") for name in env):  # Such an environment is minimal on purpose.
+        # A caller that leaves out even PATH has kept the environment minimal on purpose, so add nothing to it.
+        if not any(name in ("PATH", b"PATH") for name in env):
             return env
         environment = env
 
@@ -127,8 +133,8 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
     recorded: process ids, each with a monotonic time at which the process existed.
     marks: values of MARKER_VARIABLE. Processes that have one of them in their environment are terminated too.
     """
-    mark_entries = {f"{MARKER_VARIABLE}={mark}".encode() for mark in marks}
-    if not recorded and not mark_entries:
+    mark_assignments = {f"{MARKER_VARIABLE}={mark}".encode() for mark in marks}
+    if not recorded and not mark_assignments:
         return
 
     table = _process_table()
@@ -141,7 +147,7 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
     while True:
         # Search again in each round, because a process may start others while it shuts down.
         still_running = targets & table.keys()
-        targets = _with_descendants(still_running | _marked_processes(table, mark_entries), table)
+        targets = _with_descendants(still_running | _marked_processes(table, mark_assignments), table)
         now = time.monotonic()
         if not targets or now > give_up_at:  # Even SIGKILL does not end a process in uninterruptible I/O.
             return
@@ -190,22 +196,22 @@ def _with_descendants(pids: set[int], table: Mapping[int, ProcessInfo]) -> set[i
         pids = pids | next_generation
 
 
-def _marked_processes(pids: Iterable[int], mark_entries: set[bytes]) -> set[int]:
-    """`mark_entries` are environment entries that look like b"PGBUS_RUN=4f2a"."""
-    if not mark_entries:
+def _marked_processes(pids: Iterable[int], mark_assignments: set[bytes]) -> set[int]:
+    if not mark_assignments:
         return set()
 
     marked_pids = set()
     for pid in pids:
         with contextlib.suppress(OSError):  # The process has exited or is another user's, or there is no /proc.
-            if not mark_entries.isdisjoint((PROC / f"{pid}/environ").read_bytes().split(b"\0")):
+            # The file holds the process's environment, as in b"HOME=/root\0PGBUS_RUN=4f2a\0".
+            if not mark_assignments.isdisjoint((PROC / f"{pid}/environ").read_bytes().split(b"\0")):
                 marked_pids.add(pid)
     return marked_pids
 
 
 def _process_table() -> dict[int, ProcessInfo]:
     """Return all running processes of the system, by pid."""
-    if not (PROC / "self/stat").exists():
+    if not (PROC / "self/stat").exists():  # as on macOS
         return _table_from_ps()
 
     pids = (int(entry.name) for entry in PROC.iterdir() if entry.name.isdigit())
@@ -231,7 +237,6 @@ def _read_process(pid: int) -> ProcessInfo | None:
 
 
 def _table_from_ps() -> dict[int, ProcessInfo]:
-    """This is for a system without /proc, such as macOS."""
     # List all processes (-A). The "=" after each column's name leaves out the heading.
     listing = subprocess.run(["/bin/ps", "-A", "-o", "pid=,ppid=,stat="], capture_output=True, text=True, check=False)
 
