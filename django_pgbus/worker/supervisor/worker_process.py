@@ -14,8 +14,9 @@ They also share two pieces of memory (`worker/shared_memory.py`), which stay rea
 - The *vitals* hold the runs' hard timeouts, and the times at which the process answered a ping and at which the
   supervisor renewed its leases. A *ping* is a signal that tests whether the process is alive (`lease_renewal.py`).
 
-A *program* is a subprocess that a job has started. The *sentinel* is a descriptor that becomes readable when the process
-exits.
+A *program* is a subprocess that a job has started. It inherits the process's *marker*, a value by which it can be found
+even if it leaves the process group. The *guard* is a shell that waits for the process to exit. The *sentinel* is a
+descriptor that becomes readable at that exit.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ class SupervisedProcess:
         self.started_at = time.monotonic()
         self.state_reported_at = self.started_at
         self.successful_heartbeat_at = self.started_at
-        self.stacks = bytearray()  # the stack traces that the process has sent since they were last requested
+        self.stacks = bytearray()
         self.sentinel_fired = False
 
         # The ends named `their_...` go to the new process.
@@ -101,6 +102,7 @@ class SupervisedProcess:
         self.pacing = ReadPacing(plan.beat, self.started_at)
 
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
+        # Every running job may have a hard timeout, so the vitals need room for as many jobs as can run at once.
         self.vitals = Vitals(sum(map(cells_for, plan.pool_sizes)))
 
         start_method = inheritance.chosen_start_method()
@@ -259,7 +261,7 @@ class SupervisedProcess:
 
         After an orderly exit, programs that have left the process group keep running.
         """
-        # The marker finds the programs that have left the group. The group's id is the pid of the worker process.
+        # Without a marker, only the process group is killed. Its id is the pid of the worker process.
         marker = None if orderly else process_group.marker_of(self.id)
         process_group.end_programs(self.pid, marker)
 
@@ -293,8 +295,8 @@ def _start_by_spawning(target: Callable[[], None], name: str) -> BaseProcess:
 def run(
     main: str,
     plan: ProcessPlan,
-    worker: uuid.UUID,
-    supervisor: uuid.UUID,
+    worker_id: uuid.UUID,
+    supervisor_id: uuid.UUID,
     reports: Connection,
     stacks: Connection,
     name: str,
@@ -307,13 +309,12 @@ def run(
     """
     The entry point of a worker process: set up the process and Django, call the `main` function, and exit.
 
-    `worker` and `supervisor` are the ids of this process and of its supervisor. `start_method` is the one that the project
-    has chosen for `multiprocessing` in the supervisor, if any.
+    The project may have chosen a `start_method` for `multiprocessing` in the supervisor, which its jobs must get too.
     """
     # In a process group of its own, the process does not get Ctrl-C, and the programs of its jobs can finish. The guard
     # kills those programs after this process has exited, even if the supervisor has died too.
-    process_group.mark(process_group.marker_of(worker))
-    process_group.start_guard(process_group.marker_of(worker))
+    process_group.mark(process_group.marker_of(worker_id))
+    process_group.start_guard(process_group.marker_of(worker_id))
 
     # The terminal would suspend this background group if a job read from it, so no debugger can use it either.
     inheritance.detach_from_terminal()
@@ -348,7 +349,7 @@ def run(
         django_setup.use_database(alias=plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
-        exit_code = import_string(main)(plan, worker, supervisor, report_pipe, name)
+        exit_code = import_string(main)(plan, worker_id, supervisor_id, report_pipe, name)
 
     # Tell the supervisor and the guard that this exit is not a crash.
     report_pipe.send(("leaving", exit_code))
@@ -404,18 +405,15 @@ class ReadPacing:
         self._read_at = now
         self.paused_until = 0.0
 
-    def on_read(self, size: int, now: float, *, has_had_work: bool) -> None:
-        """
-        Start a pause, during which reports do not wake the supervisor, after `size` bytes of reports were read.
-
-        The pause is minimal until the process has claimed work, so that its readiness is seen at once.
-        """
-        if not size:
+    def on_read(self, bytes_read: int, now: float, *, has_had_work: bool) -> None:
+        """Start a pause. It is minimal until the process has claimed work, so that its readiness is seen at once."""
+        if not bytes_read:
             return
 
         pause = 0.0
         if has_had_work:
-            seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / size  # at the rate since the last read
+            # Assume that reports keep arriving at the rate since the last read.
+            seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / bytes_read
             pause = min(self._max_pause, seconds_to_accumulate)
 
         self._read_at = now
