@@ -166,14 +166,14 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
     """Run the worker under Django's autoreloader, which raises SystemExit on a change or SIGTERM and returns on Ctrl-C."""
     parent_pid = os.getppid()
     watched_by_parent = source_files()
-    worker_threads: list[threading.Thread] = []  # Django starts the one thread, which adds itself here.
+    worker_threads: list[threading.Thread] = []
 
     def leave_to_parent(*, file_path: Path, **kwargs: Any) -> bool:
         """Tell Django's autoreloader not to restart for a file whose change the first process notices too."""
         return file_path in watched_by_parent
 
     def run_worker() -> None:
-        worker_threads.append(threading.current_thread())
+        worker_threads.append(threading.current_thread())  # Django starts this thread, and does not return it.
         threading.Thread(target=_stop_when_orphaned, args=[parent_pid], name="pgbus-orphan-watch", daemon=True).start()
 
         shutdown = shutdown_requests()
@@ -181,8 +181,9 @@ def _work_under_autoreloader(plan: WorkerPlan, worker: uuid.UUID) -> int:
             wait_for_migrations(shutdown, seconds=math.inf)
         if shutdown.stage == ShutdownStage.RUN:
             code = import_string(MAIN)(plan.process, worker, supervisor=None, reports=None, name=plan.name)
-            # Django's autoreloader would keep the process alive without a worker. The first process restarts this one at
-            # once after `AUTORELOADER_RESTART_EXIT_CODE`, but after a failure only when a file is saved.
+            # In these two cases the worker has ended by itself, and Django's autoreloader would keep the process alive
+            # without it. So exit. The first process then replaces a recycled worker at once, and a failed one when a
+            # file is saved.
             if code == RECYCLE:
                 console.exit_now(AUTORELOADER_RESTART_EXIT_CODE)
             if code == THREAD_FAILED:

@@ -51,14 +51,15 @@ def work(plan: WorkerPlan) -> int:
 
     console.announce_start(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=project))
-    # With `--preload`, the worker processes are forked from the imported project. If not, `preloader` is None. The
-    # tickets let only one of the processes take each step that the whole `runworker` needs once.
+    # With `--preload`, the project is imported once, and `preloader` forks the worker processes. Otherwise it is None.
+    # Some steps, such as logging a warning, are needed once per `runworker`. The first process to take a step's
+    # *ticket* does it.
     with preloaded(plan) as preloader, stages.once_per_worker(plan) as plan_with_tickets:
         return _supervise(plan_with_tickets, preloader)
 
 
 def _prepare_project(plan: WorkerPlan) -> django_setup.Project | None:
-    """Return how the supervisor's worker processes are to set up Django. Return None with `--reload`, which has none."""
+    """Return how the supervisor's worker processes are to set up Django, or None with `--reload` (no supervisor)."""
     if not plan.process.reload:
         return django_setup.describe(from_command_line=plan.from_command_line)
 

@@ -37,7 +37,6 @@ def usage() -> list[Any]:
 
 def advance_all() -> int:
     """Advance the sequences that are behind their tables, and return how many. Locks: none."""
-    # `last` is None for a sequence that the database role may not read.
     readable_rows = [row for row in usage() if row.last is not None]
     lagging_rows = [row for row in readable_rows if row.last < row.highest]
     return sum(advance(row.sequence, row.highest) for row in lagging_rows)

@@ -164,7 +164,8 @@ def cells_for(threads: int) -> int:
 
 # --- The vitals: hard limits, signs of life and lease renewals ----------------------------------------------
 
-# The supervisor cannot enforce the hard limits of runs for which the shared memory has no room.
+# The vitals have room for the hard limits of this many stream handlers, besides those of the jobs. If more run at once,
+# some runs get no record, and the supervisor cannot enforce their hard limits.
 MAX_STREAM_HANDLERS: Final = 1000
 
 # The indexes in the array of times.
@@ -174,7 +175,7 @@ _LAST_RENEWAL: Final = 2
 _GRACE_EXTENDED: Final = 3
 _TIME_COUNT: Final = 4
 
-_HARD_LIMIT_RECORD: Final = struct.Struct("ddqqqq")
+_HARD_LIMIT_RECORD: Final = struct.Struct("ddqqqq")  # the fields of `HardLimit`, in their order
 _DUE_AT: Final = struct.Struct("d")  # only the first field of such a record, which is 0 if the record is free
 
 
@@ -198,59 +199,63 @@ class Vitals:
     """
 
     def __init__(self, runs: int) -> None:
-        """Allocate shared memory for the deadlines of `runs` concurrent jobs."""
+        """Allocate shared memory for the hard limits of `runs` concurrent jobs, and of the stream handlers."""
         self._times = SharedArray("d", _TIME_COUNT)
         self._limits = SharedArray("B", _HARD_LIMIT_RECORD.size * (runs + MAX_STREAM_HANDLERS))
 
-        # Only the worker process uses these two. They hold the offsets of the records in `_limits`.
+        # Only the worker process allocates the records in `_limits`, so these two need not be shared.
         self._free_offsets = list(range(0, len(self._limits), _HARD_LIMIT_RECORD.size))
         self._offset_by_key: dict[object, int] = {}
 
     # --- in the worker process; `TimeoutWatch` calls the first three under its lock ----------------------------
 
-    def publish(self, key: object, held: object, due_at: float) -> None:
+    def publish(self, run_key: object, delivery_or_lease: object, due_at: float) -> None:
         """
-        Record that a run starts in this thread. If it is still going at `due_at`, the process must be ended.
+        Record that a job or stream handler starts in this thread. If it still runs at `due_at`, the process must be ended.
 
-        `held` is the job's delivery, or a stream handler's lease. `key` names the run afterwards: it is the thread's
-        id for a sync function, and `held` itself for a coroutine.
+        Pass the same `run_key` to `postpone()` and `withdraw()`. A sync function uses its thread's id. Coroutines share
+        a thread, so each uses its `delivery_or_lease`.
         """
-        if key not in self._offset_by_key:
+        if run_key not in self._offset_by_key:
             if not self._free_offsets:  # All records are in use, so only this process can enforce the run's timeout.
                 return
-            self._offset_by_key[key] = self._free_offsets.pop()
+            self._offset_by_key[run_key] = self._free_offsets.pop()
 
         # These stay 0 for a stream handler. `max_attempts` also does if the job's task is not loaded or does not set it.
         job_id = claimed_at = max_attempts = 0
-        if isinstance(held, Delivery):
-            job_id = held.id
-            claimed_at = held.claimed_at
-            if runnable := runnable_if_loaded(held):
+        if isinstance(delivery_or_lease, Delivery):
+            job_id = delivery_or_lease.id
+            claimed_at = delivery_or_lease.claimed_at
+            if runnable := runnable_if_loaded(delivery_or_lease):
                 max_attempts = runnable.policy.max_attempts or 0
 
         thread = threading.current_thread().native_id or 0
-        offset = self._offset_by_key[key]
+        offset = self._offset_by_key[run_key]
         _HARD_LIMIT_RECORD.pack_into(
             self._limits.view, offset, due_at, time.monotonic(), thread, job_id, claimed_at, max_attempts
         )
 
-    def postpone(self, key: object, due_at: float) -> None:
+    def postpone(self, run_key: object, due_at: float) -> None:
         """Delay a run's hard limit, so that the supervisor does not kill the process before `due_at`."""
-        if key in self._offset_by_key:
-            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[key], due_at)
+        if run_key in self._offset_by_key:
+            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[run_key], due_at)
 
-    def withdraw(self, key: object) -> None:
+    def withdraw(self, run_key: object) -> None:
         """Free the record of a run that has finished. A run for which there was no room has none."""
-        if key in self._offset_by_key:
-            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[key], 0.0)  # 0 marks the record as free.
-            self._free_offsets.append(self._offset_by_key.pop(key))
+        if run_key in self._offset_by_key:
+            _DUE_AT.pack_into(self._limits.view, self._offset_by_key[run_key], 0.0)  # 0 marks the record as free.
+            self._free_offsets.append(self._offset_by_key.pop(run_key))
 
     def answer(self) -> None:
         """Answer the supervisor's ping, to show that this process can still run Python code."""
         self._times[_PING_ANSWERED] = time.monotonic()
 
     def extend_grace(self) -> None:
-        """Tell the supervisor that this process is still waiting, on purpose, for jobs that would not be run again."""
+        """
+        Keep the supervisor from killing this process although the grace period of its shutdown is over.
+
+        The process calls this repeatedly while it waits for a job that must not be interrupted, such as an at-most-once job.
+        """
         self._times[_GRACE_EXTENDED] = time.monotonic()
 
     def renewals(self) -> tuple[float, float]:
@@ -259,8 +264,8 @@ class Vitals:
 
         A series lasts as long as this process's leases do not expire between two renewals.
         """
-        # The supervisor writes the time of its first lease renewal and then that of its last. Read them in the opposite
-        # order, so that a read between the two writes never makes a lease look longer than it is.
+        # When a new series begins, the supervisor writes its first time and then its last. Read them in the opposite
+        # order. Otherwise the old first time could be paired with the new last one, which would hide that a lease expired.
         last = self._times[_LAST_RENEWAL]
         return self._times[_FIRST_RENEWAL], last
 
@@ -273,7 +278,7 @@ class Vitals:
 
     @property
     def grace_extended_at(self) -> float:
-        """Return 0 unless the process has waited beyond its grace period. While it does, this time keeps advancing."""
+        """Return when the process last asked not to be killed at the end of its shutdown's grace period, or 0."""
         return float(self._times[_GRACE_EXTENDED])
 
     def overdue(self, now: float) -> set[HardLimit]:

@@ -142,8 +142,9 @@ def is_first_process() -> bool:
 
 def _take_ticket_for(stage: str) -> bool:
     """Return whether this process is the one that enters `stage`, which is entered once per `runworker`."""
-    # A process that has not entered both `READY` and `STOPPING` has replaced another process or is being replaced. The
-    # other process may still be running jobs, so leave `STOPPED` to the supervisor.
+    # `STOPPED` must wait for the last process. One that has not entered `READY` has replaced another process, and one
+    # that has not entered `STOPPING` is being replaced. In both cases the other process may still be running jobs, so
+    # leave `STOPPED` to the supervisor.
     if stage == STOPPED and not {READY, STOPPING} <= Current.entered:
         return False
     return tickets.take(Current.plan, stage)
