@@ -25,12 +25,10 @@ from django_pgbus.execution.shortages import UncountedRetries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import FLAG_TO_WORKER, RunState
 
-# How long a job whose program was terminated waits for the same signal to reach this process.
-ARRIVAL_SECONDS: Final = 0.5
-# The same for any other failure of a job with programs. A busy main thread may run the signal's handler after the job fails.
-HANDLER_SECONDS: Final = 0.1
-# How long such a job then waits for a main thread that is starved, or that sleeps because another thread got the signal.
-MAIN_THREAD_SECONDS: Final = 2.0
+WAIT_FOR_SIGNAL_SECONDS: Final = 0.5
+WAIT_FOR_HANDLER_SECONDS: Final = 0.1
+# The main thread can be slow to run the handler: it may be starved, or asleep because another thread got the signal.
+WAIT_FOR_WAKEUP_SECONDS: Final = 2.0
 SIGNAL_POLL_SECONDS: Final = 0.01
 WAKEUP_POLL_SECONDS: Final = 0.002
 # `subprocess` reports a program that signal N has ended as -N. A shell reports it as this number plus N.
@@ -65,10 +63,10 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     programs = Programs.of(delivery)
     if _shows_terminated_program(error):
         # A stop signal is the likely cause, and may not have reached this process yet. So wait longer for it.
-        _wait_for_signal(ARRIVAL_SECONDS)
+        _wait_for_signal(WAIT_FOR_SIGNAL_SECONDS)
     elif programs.were_started:
         # A signal may have ended one of them without the error saying so. Give the main thread time to run the handler.
-        _wait_for_signal(HANDLER_SECONDS)
+        _wait_for_signal(WAIT_FOR_HANDLER_SECONDS)
     else:
         return False  # The job has no program that the signal could have reached.
     return _has_received()
@@ -101,7 +99,7 @@ def _has_received() -> bool:
     if waker_pid == os.getpid():
         # Once the main thread has counted another wake-up, it has also run the handler of any pending signal.
         wakeups_before = StopSignal.wakeups
-        deadline = time.monotonic() + MAIN_THREAD_SECONDS
+        deadline = time.monotonic() + WAIT_FOR_WAKEUP_SECONDS
         wake_main_thread()
         while StopSignal.wakeups == wakeups_before and time.monotonic() < deadline:
             time.sleep(WAKEUP_POLL_SECONDS)

@@ -83,7 +83,7 @@ def test_a_lack_is_one_lack_for_as_long_as_descriptors_are_scarce(monkeypatch):
 
 
 def test_an_earlier_lack_excuses_no_run(monkeypatch):
-    monkeypatch.setattr(shortages, "WAITING_SECONDS", 0.0)
+    monkeypatch.setattr(shortages, "DEMAND_SECONDS", 0.0)
     shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
     assert not shortages.excuses(Shortage.NO_DESCRIPTORS, started_at=time.monotonic())
 
@@ -131,7 +131,7 @@ class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
     def _only_failures_show_the_lack(self, monkeypatch):
         monkeypatch.setattr(descriptors, "are_scarce", lambda min_free=descriptors.MIN_FREE: min_free > 1)
         monkeypatch.setattr(DescriptorHealth, "check", lambda self: False)
-        monkeypatch.setattr(shortages, "WAITING_SECONDS", 3600.0)
+        monkeypatch.setattr(shortages, "DEMAND_SECONDS", 3600.0)
         monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 3600.0)
 
     def dead_and_excused(self, queues="*"):

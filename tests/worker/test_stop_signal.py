@@ -20,7 +20,7 @@ def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, mon
     if threading.current_thread() is not threading.main_thread():
         pytest.skip("Only the main thread can install signal handlers.")
     monkeypatch.setattr(stop_signal.StopSignal, "received", False)
-    monkeypatch.setattr(stop_signal, "HANDLER_SECONDS", 0.2)
+    monkeypatch.setattr(stop_signal, "WAIT_FOR_HANDLER_SECONDS", 0.2)
     requests, is_done = ShutdownRequests(), threading.Event()
     requests.install(supervised=True)
     delivery = DeliveryFactory()
