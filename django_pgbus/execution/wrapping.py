@@ -161,7 +161,7 @@ def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
     invocation.error = None  # The error's traceback refers to the invocation, which would make a reference cycle.
 
     observers = invocation.observers
-    invocation.observers = ()  # A run may be concluded again, and each observer must be told only once.
+    invocation.observers = ()  # A second report of the same run must not tell them again.
     for middleware, context in reversed(observers):
         with _logging_errors(invocation):
             middleware.on_outcome(context, job_of(invocation), job_outcome)
@@ -230,6 +230,7 @@ def _enter_within_timeout(
     watch: TimeoutWatch,
     wake_watch: Callable[[], None],
 ) -> None:
+    """A middleware can hang too, so it shares the job's timeout. While `watch` is armed, it may interrupt this thread."""
     try:
         watch.arm(invocation.delivery, timeout)
         wake_watch()
@@ -242,7 +243,7 @@ def _enter_within_timeout(
             watch.disarm()
             raise
 
-    # The executor subtracts this from the timeout of the function.
+    # `executor.py` gives the job's function only the rest of the timeout.
     invocation.seconds_entering_middleware = time.monotonic() - invocation.began
 
 

@@ -36,7 +36,7 @@ PING_TIMEOUT_SECONDS: Final = 1.0
 
 class _KeptSession(NamedTuple):
     session: Any  # a psycopg connection with a `pgbus_state`
-    expires_at: float  # a monotonic time
+    expires_at: float
 
 
 _kept_by_connection: Final[dict[Any, _KeptSession]] = {}
@@ -61,7 +61,7 @@ def keeping(seconds: float) -> Iterator[None]:
 
 
 def close_all() -> None:
-    """Any thread may call this. A session that a job is using is not kept, and so stays open."""
+    """Any thread may call this. A session that a job is using is attached to its connection, and stays open."""
     for connection in _kept_by_connection.copy():
         _close_kept_session(connection)
 
@@ -216,7 +216,8 @@ def _reuse(connection: Any) -> bool:
         )
         if is_reusable:
             state.taken_at = now
-            # Spare Django a second check. If Django drops this private flag, do not create it: `cleanup.py` must notice.
+            # Spare Django a second check. If a version of Django lacks this private flag, do not create it, because
+            # `cleanup.py` would then set the useless flag instead of checking sessions in another way.
             if hasattr(connection, "health_check_done"):
                 connection.health_check_done = True
             connection.connection = session

@@ -29,8 +29,8 @@ class ThreadHealth:
         self._part = part
         self._start = start
         self._fatal_error: BaseException | None = None
-        self._first_start_time_and_error: tuple[float, Exception] | None = None  # The time is monotonic.
-        self._show_refusal_until = 0.0  # a monotonic time
+        self._first_start_failure: tuple[float, Exception] | None = None
+        self._show_refusal_until = 0.0
 
     def run(self, target: Callable[..., None], *args: Any) -> None:
         """Serve as the thread's target, so that an exception from `target` makes the process exit."""
@@ -56,18 +56,22 @@ class ThreadHealth:
         self._show_refusal_until = time.monotonic() + shortages.SHOW_IN_STATUS_SECONDS
 
         # Keep the first error in a row, because its time decides when the process gives up.
-        if is_needed and self._first_start_time_and_error is None:
-            self._first_start_time_and_error = time.monotonic(), error
+        if is_needed and self._first_start_failure is None:
+            self._first_start_failure = time.monotonic(), error
             self.on_trouble()
 
     def started(self) -> None:
         """Forget earlier failures to start, so that the worker is ready again."""
-        self._first_start_time_and_error = None
+        self._first_start_failure = None
         self._show_refusal_until = 0.0
 
     def retry_start(self) -> None:
-        """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
-        if self._first_start_time_and_error is not None:
+        """
+        The main thread calls this regularly, to repeat a failed start.
+
+        A job that needs the thread would start it too. But if no such job came, the process would exit needlessly.
+        """
+        if self._first_start_failure is not None:
             with contextlib.suppress(Exception):  # `start` records its own failure.
                 self._start()
 
@@ -85,16 +89,16 @@ class ThreadHealth:
         """Return why the worker is not ready, or None. The health check is public, so this omits the error's message."""
         if self.is_dead:
             return f"the {self._part} failed"
-        return f"the {self._part} could not start" if self._first_start_time_and_error else None
+        return f"the {self._part} could not start" if self._first_start_failure else None
 
     def reason_to_exit(self) -> str | None:
         """Return a text for the log once only a new process can help, or else None."""
         if self._fatal_error is not None:
             return f"the {self._part} failed with {self._fatal_error!r}"
 
-        start_error = self._first_start_time_and_error  # Read it once, because another thread may clear it.
-        if start_error is not None:
-            failing_since, error = start_error
+        start_failure = self._first_start_failure  # Read it once, because another thread may clear it.
+        if start_failure is not None:
+            failing_since, error = start_failure
             if time.monotonic() - failing_since >= START_PATIENCE_SECONDS:
                 return f"the {self._part} could not start because of {error!r}"
         return None
