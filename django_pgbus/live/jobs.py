@@ -249,11 +249,12 @@ class JobFeed(hub.Feed):
         """Read the states of all subjects. An error is kept, so that each client's response raises it."""
         try:
             subjects = frozenset(client.subject for client in self.clients)
+            # The hub returns None if, for example, the database is unreachable. The clients then wait for the next poll.
             self.states = await self.hub.call(read_states, subjects, is_external=self.is_external) or {}
             self.error = None
         except Exception as error:
             self.error = error
-        return False
+        return False  # One read covers every subject, so there is no reason to poll again at once.
 
 
 class ExternalFeed(JobFeed):

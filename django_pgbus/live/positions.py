@@ -11,6 +11,8 @@ that may have missed entries is *reset*: it continues from a final position, and
 A cursor's *anchor* is a checksum of the position and time of the newest entry up to it. After a failover, the new server
 compares the anchor with its own entry, and lets the browser resume if they match.
 
+While a long append keeps a process from proving a recent position final, it issues a cursor whose identity is `UNPROVEN`.
+
 `state` is the first row of the latest read. It has the stream's `identity` and `head`, and `earlier`: the position and time
 of the newest entry up to where the read began, or None. A read with `limit=0` only refreshes `state`.
 """
@@ -126,9 +128,10 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
             page = reader.read(cursor.position)
         if reader.has_lost(cursor.position, page):
             return _reset(reader, cursor)
+        # A bare position, as in `?after=0`, has no identity, and is taken to be this server's.
         if cursor.identity in {"", page.end.identity}:
             return page
-        if cursor.identity == UNPROVEN:
+        if cursor.identity == UNPROVEN:  # An append that was still open may have added entries before this position.
             return _reset(reader, cursor)
 
         # Another server issued the cursor.

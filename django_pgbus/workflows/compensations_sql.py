@@ -16,7 +16,8 @@ ADD = Statement(
     """
 )
 
-# Deletes a compensation, and notes that in its step. Returns no row, and changes nothing, if the run has lost its lease.
+# Deletes a compensation, and notes that in its step. FENCE locks the workflow's row, and finds none if the run has lost its
+# lease. Nothing changes then. The caller only checks whether a row is returned, and ignores FENCE's `discard_requested`.
 WITHDRAW = Statement(
     sql=f"""
     WITH job AS MATERIALIZED ({FENCE.sql}), gone AS (
@@ -37,8 +38,14 @@ WITHDRAW = Statement(
     locks=("messages", "compensations", "steps"),
 )
 
-# Acts on the present state of each workflow, and returns the jobs to enqueue with their new ids. A job moves between tables
-# in one transaction, so one snapshot always finds it. A locked row is left to the sweep.
+# Returns the compensations to enqueue, with their new ids. What happens to a row depends on the state of its workflow:
+#
+#   live, dead   The row stays, because the workflow may still run. `is_dead` records which of the two it is.
+#   discarded    The row is deleted and returned, and its step gets the new job's id.
+#   succeeded    The row is only deleted.
+#   missing      The row is deleted, and is returned only if the workflow was last seen dead.
+#
+# A job moves between tables in one transaction, so one snapshot always finds it. A locked row is left to the sweep.
 SETTLE = Statement(
     sql="""
     WITH job AS MATERIALIZED (
@@ -80,7 +87,6 @@ SETTLE = Statement(
           AND mine.state NOT IN ('live', 'dead')
         RETURNING one.*, mine.state
     ), due AS MATERIALIZED (
-        -- The compensations of a workflow that has succeeded are only deleted.
         SELECT nextval('pgbus_task_id') AS id, gone.*
         FROM gone
         WHERE state = 'discarded' OR (state = 'missing' AND is_dead)

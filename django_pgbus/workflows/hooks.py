@@ -44,9 +44,8 @@ def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
     waking.record_waits(
         [job.outcome for job in jobs if job.state == "waiting" and isinstance(job.outcome, Rescheduled)]
     )
-    # Only a discarded workflow has `is_parent`. Nobody will read its children's results, so they are cancelled.
-    if parents := [job for job in jobs if job.is_parent]:
-        on_cancel_requested([job.id for job in parents], force=any(job.force for job in parents))
+    if discarded_parents := [job for job in jobs if job.is_parent]:  # Nobody will read their children's results.
+        on_cancel_requested([job.id for job in discarded_parents], force=any(job.force for job in discarded_parents))
     succeeded = [job.outcome.delivery for job in jobs if job.outcome and job.state == "succeeded"]
     enqueued = advancing.enqueue_next({run.id: run.next_link for run in succeeded if run.next_link})
     return (lambda: create.announce(enqueued)) if enqueued else None

@@ -10,6 +10,8 @@ A *wait* is a call that cannot end yet, such as asleep(). Each call that has not
                            and in the order in which they became *ready*, so a race's loser takes no message.
     awaiting cancellation  It replays a step that an earlier run cancelled, and so waits to be cancelled again.
 
+The *turn giver* is the task that hands out outcomes, and ends when none is left. A running sync step() is *in flight*.
+
 A call that is pending or awaits its turn is blocked on a future, its *gate*, which the scheduler opens. A wait has *rivals*
 if the job had other calls or tasks when it began. It then becomes pending even if it could end, until it is chosen.
 
@@ -169,7 +171,7 @@ class Scheduler:
 
         self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # a heap of (turn, arrival, call)
         self._arrivals = itertools.count()
-        self._turn_giver: asyncio.Task[None] | None = None  # runs `_give_turns()` while calls await their turn
+        self._turn_giver: asyncio.Task[None] | None = None
         self._is_outcome_on_its_way = False  # `_turn_giver` is handing out an outcome, not holding it back.
 
         self._watcher: asyncio.Task[None] | None = None  # runs `_watch_waits()` while calls are pending
@@ -559,6 +561,8 @@ class Scheduler:
     def _is_busy(self) -> bool:
         """Return whether the run can make progress without any of its pending waits ending."""
         is_halted = self._run.is_halted
+        # Each of these ends without a pending wait, and the job's code then goes on. Even a call that awaits cancellation
+        # does, since it gives up when that is overdue. After a halt, the unwinding cancels it, and so must not wait for it.
         if self._active or self._turn_giver or self._run.in_flight or (self._awaiting_cancellation and not is_halted):
             return True
         if is_halted and self.unwinding is Unwinding.NOT_BEGUN:  # No step can begin, so other work is pointless.

@@ -295,10 +295,12 @@ class Snapshot:
     def _text(self, to_text: Callable[[Any], str], value: Any) -> Any:
         """Return the node for a value's text, which is a string unless it cannot be stored as one. None after an error."""
         with Probing():
+            # str() and repr() can return a subclass, such as SafeString, but a node must be a plain string.
             return self._scalar(str.__str__(to_text(value)))
         return None
 
     def _unstored(self, value: Any, reason: str) -> dict[str, Any]:
+        # A rebuilt error can be stored again. Its `Unstored` values then keep the class of the value that each stands for.
         kind = value.__class__ if type(value) is Unstored else type(value)
         is_truthy = _is_always_truthy(kind)
         self._bytes_left -= _UNSTORED_BYTES

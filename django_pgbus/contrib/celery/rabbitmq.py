@@ -23,7 +23,7 @@ from django_pgbus.contrib.celery import payloads
 LEVELS: Final = 28
 DELAY_QUEUES: Final = tuple(f"celery_delayed_{level}" for level in reversed(range(LEVELS)))
 DELIVERY_EXCHANGE: Final = "celery_delayed_delivery"
-DELIVERY_COUNT: Final = "x-delivery-count"
+DELIVERY_COUNT: Final = "x-delivery-count"  # Only a quorum queue sets this header.
 # RabbitMQ's record of a message's way. If a message came back with it, RabbitMQ could take that for a cycle.
 BROKER_HEADERS: Final = (DELIVERY_COUNT, "x-death", "x-first-death-", "x-last-death-")
 NOT_FOUND: Final = 404
@@ -55,11 +55,12 @@ class RabbitSource:
             if target and move(target, partial(self._message, amqp_message)):
                 self.channel.basic_ack(amqp_message.delivery_tag)
             elif headers.get(DELIVERY_COUNT) and name not in DELAY_QUEUES:
-                # The message stays, and RabbitMQ counts its deliveries towards the 20. A copy starts a new count. A delay
-                # queue needs no copy: after 20 deliveries, it passes the message on instead of dropping it.
+                # The message stays, but a quorum queue has delivered it before, and by default drops it after 20 deliveries.
+                # Replace it with a copy, which starts a new count. The copy lacks the header, so this loop does not copy
+                # it again. A delay queue needs no copy: at the limit, it passes the message on instead of dropping it.
                 self.channel.basic_publish_confirm(amqp_message, routing_key=name)
                 self.channel.basic_ack(amqp_message.delivery_tag)
-            else:
+            else:  # RabbitMQ does not hand this message out again until the connection closes.
                 self.unacknowledged[name] += 1
             yield
 
