@@ -47,8 +47,8 @@ _FIRST_MEMBERS = (
     "WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint ORDER BY batch_id, id LIMIT %(limit)s::int"
 )
 
-# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot. A job that
-# no table holds is 'missing'. Results are only measured, so that the parent can refuse to read too much.
+# Reads the states of the given jobs and of up to `limit` failed or unfinished members of the batch, in one snapshot. A job
+# that no table holds is 'missing'. Results are only measured, so that the parent can refuse to read too much.
 STATES = Statement(
     sql=f"""
     WITH wanted AS (
@@ -164,7 +164,8 @@ LATE_MEMBERS = Statement(
 )
 
 # Finds the parent of each of these unfinished jobs and dead letters. Returns (child, batch_id, parent, state) for each job
-# that is or was in a batch. The last two are NULL for an ordinary batch. Otherwise the parent's state is:
+# that is in a batch, or was redriven out of a gather that has not succeeded. The last two are NULL for an ordinary batch.
+# Otherwise the parent's state is:
 #
 #     ended       It is in the archive, or has a cancel request.
 #     moved on    It will never read the child again, or the run that saw the child's failure is still going on.

@@ -40,7 +40,7 @@ from django_pgbus.workflows.failures import Turn
 from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint
 
 ORDERED_KINDS: Final = frozenset({"step", "sleep", "receive", "gather"})
-# How long a replay waits for a late step before it may skip it, beyond the time that the code first took to get there.
+# The least that a replay waits for a late step that may yet be called, beyond the time that the code first took to reach it.
 GRACE_SECONDS: Final = 5.0
 # The most that a pause between two events adds to `seconds_into_job`. A longer one was probably spent outside a run.
 MAX_GAP_SECONDS: Final = 300.0
@@ -257,7 +257,7 @@ class History:
         """
         Return for how many more seconds the thread that got the last outcome may act on it alone.
 
-        It gets a tenth of the time that first lay between the two outcomes, so that the winner of a race stays ahead.
+        Within limits, it gets a tenth of the time that first lay between the two outcomes, so a race's winner stays ahead.
         """
         if self._last_outcome_thread in {None, threading.get_ident()}:
             return 0.0

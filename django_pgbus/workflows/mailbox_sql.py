@@ -390,7 +390,7 @@ UNCHECKED_CONCURRENT_WAITS = Statement(
 )
 
 # The sweep of 0.2.0 does not read `pgbus_concurrent_waits`, and would mark a message that a job awaits there. So while such
-# a wait has the key of a message without a tenant, the trigger `pgbus_redirect_wait` skips this update of the message.
+# a wait has the key of an unexpired message without a tenant, the trigger `pgbus_redirect_wait` skips that message's update.
 MARK_MESSAGES = Statement(
     sql="""
     UPDATE pgbus_workflow_messages AS message

@@ -307,7 +307,7 @@ class Scheduler:
         """
         Delete the stored cancellations that an unstored error caused, and suspend the job without a delay.
 
-        That error has not recurred, so nothing will cancel these steps. Without their rows, the next run calls them.
+        That error has not recurred, so nothing will cancel these steps. The next run calls those that had not finished.
         """
         run = self._run
         if not run.is_over:

@@ -64,7 +64,8 @@ _SECRET: Final = re.compile(
 )
 # Objects with these attribute names hold credentials and pools. `obj` is the subject of an AttributeError.
 _CLIENT: Final = re.compile(r"_*(client|conn|connection|obj|pool|request[eo]r|session)")
-# Of an object with one of these names, only the method and the URL are stored, because a request carries credentials.
+# A request carries credentials, so an object with one of these names keeps only the attributes `method` and `url`. This
+# does not filter the items of a dict or list.
 _REQUEST: Final = re.compile(r"_*(next_?)?(req|request|request_info)|_next")
 _REQUEST_ATTRIBUTES: Final = frozenset({"method", "url"})
 
@@ -192,7 +193,7 @@ class Snapshot:
             return self._unstored(value, "its type cannot be stored")
         if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes_left:
             return self._unstored(value, "the error is too large")
-        # An HTTP request carries credentials, so only its method and URL are stored. A tuple has no names to find them by.
+        # An HTTP request carries credentials, so of its attributes only the method and URL are stored. A tuple has no names.
         if is_request and base is tuple:
             return self._unstored(value, "it may hold a secret")
         with self._inside(value):

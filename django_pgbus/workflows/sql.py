@@ -97,7 +97,7 @@ FENCE = Statement(
     locks=("messages",),
 )
 
-# Records that a step was cancelled `after` seconds into its run, although it finished. A finished step has no other use
+# Records that a step was cancelled `after` seconds into the job's run, but finished. A finished step has no other use
 # for `due_at` and `key`, so they hold that time and the cause.
 NOTE_CANCELLATION = Statement(
     sql="""

@@ -70,7 +70,7 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
         if not _is_due(step) or _has_rivals():
             run.suspend(step.remaining, step=name)
         run.write(name, state=DONE)
-        if earlier:  # An earlier run was suspended here, and has left its wait behind.
+        if earlier:  # An earlier run may have been suspended here, and have left its wait behind.
             mailbox.end_wait(run.delivery)
 
 

@@ -413,7 +413,7 @@ class Supervisor:
 
     def _kill_at(self, supervised: SupervisedProcess) -> float:
         """Return when to kill a process that has not exited. The time is infinite until a shutdown begins."""
-        # An at-most-once job would be lost if it were interrupted, so its process waits for it beyond the grace period.
+        # A process waits for some jobs beyond the grace period, such as an at-most-once job, which an interrupt would lose.
         # The process then keeps writing the current time to `grace_extended_at`, which delays only its own kill.
         grace_ends_at = max(self._grace_ends_at, supervised.vitals.grace_extended_at)
         return grace_ends_at + SHUTDOWN_MARGIN_SECONDS

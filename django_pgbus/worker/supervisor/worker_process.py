@@ -312,7 +312,8 @@ def run(
     The project may have chosen a `start_method` for `multiprocessing` in the supervisor, which its jobs must get too.
     """
     # In a process group of its own, the process does not get Ctrl-C, and the programs of its jobs can finish. The guard
-    # kills those programs after this process has exited, even if the supervisor has died too.
+    # kills those programs after this process has exited, even if the supervisor has died too. After an orderly exit, it
+    # spares those that have left the group.
     process_group.mark(process_group.marker_of(worker_id))
     process_group.start_guard(process_group.marker_of(worker_id))
 
@@ -360,7 +361,7 @@ def run(
 def _answer_pings(vitals: Vitals, echoes: Connection) -> None:
     """Let the supervisor tell whether this process is busy in a C call, or frozen."""
     # The echo: Python's C handler writes a byte to this pipe, which needs no GIL. The supervisor empties the pipe only
-    # before a ping, so other signals may fill it.
+    # when it pings, so other signals may fill it.
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
 
