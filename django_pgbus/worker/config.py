@@ -454,7 +454,8 @@ def _divide_among_processes(
     Return the queue groups of each process.
 
     A group's own count, as in `mail: 10`, wins. Next come `--threads`, `-c`, a feature's `defaults`, and lastly the
-    THREADS setting for threads and the number of CPUs for children.
+    default of THREADS for threads and the number of CPUs for children. A THREADS that is set counts as `--threads`, unless
+    `-c` is given.
     """
     total_threads = sizes.concurrency or defaults.threads
     shares = []
@@ -489,7 +490,7 @@ def _child_limit(option: int | None, default: int | None) -> int | None:
 
 
 def _preloads_by_default(*, forks_tasks: bool) -> bool:
-    """Return the setting `PRELOAD`. If that is unset, preload a project that `celery worker` would have forked too."""
+    """Return the setting `PRELOAD`. If that is unset, preload on Linux if a feature's tasks run in forked children."""
     settings = get_settings()
     if settings.PRELOAD is not None:
         return settings.PRELOAD

@@ -192,6 +192,6 @@ class StartFailures:
 
 
 def _has_started(reported: ReportedState) -> bool:
-    # The phase changes only with a heartbeat's report. A process may claim work, or finish and announce its exit, before
-    # it has sent one.
+    # The phase normally leaves "starting" with the first heartbeat's report. A process may claim work, or finish and
+    # announce its exit, before it has sent one.
     return reported.phase != "starting" or reported.announced_exit_code is not None or reported.has_had_work

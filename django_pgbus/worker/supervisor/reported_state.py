@@ -75,7 +75,7 @@ class ReportedState:
         self.stream_leases: dict[str, list[LeaseId]] = {}
 
         # What decides how the supervisor handles the process's exit.
-        self.is_recycling = False  # The supervisor then starts a replacement without waiting for the exit.
+        self.is_recycling = False  # The supervisor then normally starts a replacement before the exit.
         self.announced_exit_code: int | None = None  # tells a deliberate exit from a crash
         self.timed_out: TimedOut | None = None  # `hard_timeouts.py` sets this too, for a process that it kills.
         self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
