@@ -72,7 +72,7 @@ def fold(id: int) -> BatchTotals:
 
 
 def lock_unfinished(ids: Sequence[int]) -> list[int]:
-    """Return the ids that were locked, without those that another transaction holds. Locks: batches (SKIP LOCKED)."""
+    """Return the ids that were locked, without finished batches and those that others hold. Locks: batches (SKIP LOCKED)."""
     return [id for (id,) in sql.LOCK_UNFINISHED.tuples(ids=sorted(ids))]
 
 

@@ -185,9 +185,9 @@ UNFINISHED = Statement(
     """
 )
 
-# Find batches whose counts show unfinished jobs although none of their jobs exists, which means that the jobs were deleted
-# manually. The statement uses a single snapshot, so a job that is just ending is either still in its table or already
-# counted as ended.
+# Find batches whose counts show unfinished jobs although they have none, as after a manual DELETE or a partial restore.
+# The statement uses a single snapshot, so a job that is just ending is either still in its table or already counted as
+# ended.
 FIND_MISSING_MEMBERS = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing

@@ -93,7 +93,7 @@ def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[BatchSummar
 
 
 def progress_by_id(ids: Iterable[int]) -> dict[int, BatchStats]:
-    """Read all batches from one snapshot. A batch that does not exist is left out."""
+    """Read these batches from one snapshot. A batch that does not exist is left out."""
     return {row.id: _batch_stats(row) for row in sql.PROGRESS.rows(ids=sorted(ids), each=MAX_COUNT_ROWS)}
 
 

@@ -48,7 +48,7 @@ class CircuitBreaker(Rule):
 
     @property
     def longest_wait(self) -> float:
-        """The cap in seconds on a wait, and on the time for which one probe keeps others from starting."""
+        """The cap in seconds on a wait that no TryLater has set, and on the time for which a probe holds up other probes."""
         return self.at_most.total_seconds() if isinstance(self.at_most, timedelta) else float(self.at_most)
 
     def matches(self, error: BaseException) -> bool:

@@ -15,8 +15,8 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
 
 # The key of the rate limit for whose token the probe is parked, or NULL. No other job of that rate limit may become a probe,
-# because an older job would take the token. The value is also NULL once a token has gone unused for 15 seconds, as when no
-# worker serves the probe's queue.
+# because an older job would take the token. The value is also NULL if the probe's queue is paused, or once a token has gone
+# unused for 15 seconds, as when no worker serves that queue.
 _PACED_BY = f"""(
     SELECT probe.key FROM pgbus_blocked_executions AS probe
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}

@@ -64,6 +64,6 @@ def _destination() -> tuple[str, str]:
     aliases_default_first = sorted(task_backends, key=lambda alias: alias != DEFAULT_TASK_BACKEND_ALIAS)
     for alias in aliases_default_first:
         if isinstance(backend := task_backends[alias], PgbusBackend):
-            queues = backend.queues or {DEFAULT_TASK_QUEUE_NAME}  # A backend without a list allows every queue.
+            queues = backend.queues or {DEFAULT_TASK_QUEUE_NAME}  # An empty QUEUES allows every queue.
             return alias, DEFAULT_TASK_QUEUE_NAME if DEFAULT_TASK_QUEUE_NAME in queues else min(queues)
     return DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME

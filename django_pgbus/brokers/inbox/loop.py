@@ -318,7 +318,7 @@ class Fetcher(Loop):
         previous_status = self.contact.status
         status = transport.status(self.inbox.subscription).since(known.read_sequence)
         if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
-            # The inbox has never reached the broker before, and has acknowledged none of the messages that it still has.
+            # The inbox has never reached the broker before, and has acknowledged no message that the broker still has.
             # The inbox has thus missed all earlier ones, although the broker counts no drops for a new subscription.
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
         if self._known is known:  # Otherwise the InboxLoop has just set another database's identity, which must stay.

@@ -114,7 +114,7 @@ def _is_valid_at_any_size(message: Outgoing) -> bool:
 
 async def _require_originals(connection: NatsConnection, duplicates: Sequence[dict[str, Any]]) -> None:
     """
-    Raise if the stream has called a message a duplicate, but no longer has the original.
+    Raise if a stream with the retention "limits" has called a message a duplicate, but its limits have deleted the original.
 
     A relay can be rewound to resend messages that the stream's limits have deleted. The stream may still remember their ids
     and store nothing, so the relay must try again later.
