@@ -158,7 +158,7 @@ class StreamClient(responses.Client):
             # The client had caught up, but has fallen behind all kept pages. End the response; the browser can resume.
             self.is_finished = True
             return b""
-        else:  # The client is new, is still catching up, or has another server's cursor, so it reads for itself.
+        else:  # The client reads for itself, as when it is new, is still catching up, or has another server's cursor.
             page = await feed.hub.call(read_page, self._name, cursor)
         # The page is None while the database cannot be read.
         if page is None or (page.end == cursor and not page.is_reset):

@@ -8,7 +8,7 @@ from django_pgbus.postgres.statement import Statement
 from django_pgbus.queues.fragments import same_claim
 
 # Stores progress reports, but only from runs that still hold their job. A transactional job is archived before its last
-# report is stored, so reports from the run that archived a job are accepted too. The job's row is not locked, so a newer
+# report is stored, so reports from the run in which a job succeeded are accepted. The job's row is not locked, so a newer
 # run can report between the check and the write. The condition of the update keeps that newer report.
 # `OFFSET 0` makes PostgreSQL look up each job by its id, instead of reading the whole table.
 # The purge first checks a row an hour after `retention`, which is how long the archive keeps a finished job.
@@ -60,8 +60,8 @@ READ = Statement(
     """
 )
 
-# Cleans up the progress rows that are due for a check. Deletes those that READ can no longer return, and postpones the
-# check of the others by a day, so that long-lived jobs such as dead letters cannot fill every batch.
+# Cleans up the progress rows that are due for a check. Deletes each unless its job is ready, running, archived or a dead
+# letter. Postpones the check of the others by a day, so that long-lived jobs such as dead letters cannot fill every batch.
 # A batch starts at `after`, the highest `reached` that the previous batch returned. The subquery hides the limit from the
 # planner, which without statistics would read and sort all due rows for each batch.
 PURGE = Statement(

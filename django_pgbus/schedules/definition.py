@@ -137,7 +137,7 @@ def check_task(task: object) -> None:
 
 
 def check_policies(missed: object, max_missed: object, overlap: object) -> None:
-    """Raise InvalidSchedule, with the name of the first invalid argument as its `field`."""
+    """Raise InvalidSchedule if an argument is invalid, with that argument's name as its `field`."""
     for name, value, choices in (("missed", missed, get_args(Missed)), ("overlap", overlap, get_args(Overlap))):
         if value not in choices:
             expected = ", ".join(map(repr, choices))

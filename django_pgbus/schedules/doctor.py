@@ -95,7 +95,7 @@ def _failing() -> Findings:
     for schedule in stats.newest(state="failing", limit=MAX_FINDINGS):
         definition = schedule.definition
         if not schedule.error:
-            # The schedule fires, but its last job is a dead letter. That must not block the deployment of its fix.
+            # The schedule fires, but its jobs are failing. That must not block the deployment of their fix.
             text = f"the jobs of {definition.name!r} are failing"
             yield Finding(Grade.WARN, SUBJECT, text, "Run `manage.py pgbus errors` to see why.", definition.name)
             continue

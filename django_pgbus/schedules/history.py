@@ -89,7 +89,7 @@ class History:
         return None
 
     def with_slots(self, timing: Timing, slots: Sequence[datetime]) -> History:
-        """Return a copy with at most MAX_PERIODS periods. The slots must be consecutive."""
+        """Return a history of at most MAX_PERIODS periods in which these slots count as fired. They must be consecutive."""
         if not slots:
             return self
         first, last = slots[0], slots[-1]

@@ -69,7 +69,7 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
 
 def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     """
-    For schedules with overlap="skip", add the rows of jobs that have none, and delete those of jobs that have ended.
+    For schedules with overlap="skip", add the rows of jobs that have none, and delete those that are no longer needed.
 
     Return {schedule id: job id} for the schedules that have an unfinished job. Locks: schedule_jobs.
     """
@@ -82,7 +82,7 @@ def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
 
 
 def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
-    """Record the id of each new job for its schedule. Call `refresh_tracking()` first, to keep track of earlier jobs."""
+    """Track the new jobs of schedules with overlap="skip". Call `refresh_tracking()` first, for their earlier jobs."""
     if id_pairs := [(stored.id, job_id) for stored, job_id in jobs if stored.definition.overlap == "skip"]:
         schedule_ids, job_ids = zip(*id_pairs, strict=True)
         sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

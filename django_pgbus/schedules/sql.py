@@ -381,8 +381,8 @@ RECORD_MANUAL_RUN = Statement(
 
 # --- schedules in code ----------------------------------------------------------------------------------
 
-# Record that a worker still runs this version. `declared` is the number of rows that list the version. If that equals the
-# number of schedules in the code, the table is up to date.
+# Record that a worker still runs this version. `declared` is the number of rows that list the version and are not marked
+# as removed. If that equals the number of schedules in the code, the table is up to date.
 RENEW_VERSION = Statement(
     sql="""
     INSERT INTO pgbus_schedule_versions AS version (fingerprint, expires_at)
@@ -451,7 +451,7 @@ ADD_VERSION = Statement(
 
 # Mark as removed the @recurring schedules that no running worker's code declares. If a worker that declares one starts
 # while this runs, it notices the mark at its next RENEW_VERSION and clears it. `broken_prefixes` are the apps with a module
-# that failed to import and may still declare schedules. Those are spared until they are `max_wait` overdue.
+# that failed to import and may still declare schedules. Their schedules are spared until they are `max_wait` overdue.
 MARK_REMOVED = Statement(
     sql="""
     WITH live AS (
@@ -600,7 +600,8 @@ COUNTS = Statement(
     """
 )
 
-# Return the most overdue schedule. `number` counts all that are overdue by `more_than`.
+# Return the most overdue schedule. `number` counts those that are overdue by `more_than`. A schedule with an error counts
+# only with `include_failing`.
 LATE = Statement(
     sql=f"""
     SELECT soonest.name,

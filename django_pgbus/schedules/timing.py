@@ -149,7 +149,7 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
         return local.replace(tzinfo=zone, fold=0).astimezone(UTC), local.replace(tzinfo=zone, fold=1).astimezone(UTC)
 
     # If `start` is the first 02:40 of a night that repeats 02:00 to 03:00, the second 02:10 is still to come. So the search
-    # begins earlier by the length of the repetition. At any other time, the difference below is zero.
+    # begins earlier by the length of the repetition. Outside such a first pass, the difference below is zero.
     _, start_in_second_pass = in_utc(start)
     search_start = start.replace(tzinfo=None) - (start_in_second_pass - start.astimezone(UTC))
     last_local_slot = search_start

@@ -146,9 +146,9 @@ class ProcessPlan:
     database: str
     lease: float
     beat: float
-    poll: float  # the interval while the process is idle
+    poll: float  # the interval between polls
     grace: float
-    # Unless `--grace` or SHUTDOWN_GRACE is set, a Celery task may outlast the grace period.
+    # Whether `--grace` or SHUTDOWN_GRACE is set. If not, even a Celery task with `acks_late` may outlast the grace period.
     is_grace_given: bool = False
     burst: bool = False
     reload: bool = False

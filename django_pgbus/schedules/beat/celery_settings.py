@@ -80,7 +80,7 @@ class CelerySettings:
 
     def notes(self, *, from_tables: bool) -> Iterator[str]:
         """
-        Yield a note about each setting that affects all entries and is not imported.
+        Yield notes about the settings in NOT_IMPORTED, and about where else beat gets its entries.
 
         `from_tables` means that the entries come from django-celery-beat's tables, and not from a `beat_schedule` dict.
         """

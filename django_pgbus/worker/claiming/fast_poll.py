@@ -27,7 +27,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 # How long the worker keeps claiming after a busy notification: a little longer than the producer stays silent.
 FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
 PAUSE_AFTER_EMPTY_CLAIM_SECONDS: Final = 0.002
-# A producer that enqueues in a loop has committed its next job by the end of this pause.
+# A producer that enqueues in a loop has usually committed its next job by the end of this pause.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
 # The longest pause between claims while all queue groups are running jobs. Under steady traffic the fast-poll window
 # never ends, and with shorter pauses most claims would find nothing.

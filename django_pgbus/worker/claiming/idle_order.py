@@ -140,7 +140,7 @@ class IdleOrder:
         return not self.queue_peers.isdisjoint(self._going_last)
 
     def serves_all_own_queues(self, id: str) -> bool:
-        """Return whether another process could claim from any queue in which this one may have a backlog."""
+        """Return whether the process `id` is a queue peer that serves every queue of this one."""
         return id in self.queue_peers and self._any_serves(list(self._processes_by_id[id].groups), queue=None)
 
     def peers_serving(self, queue: str) -> set[str]:
