@@ -16,7 +16,8 @@ from kombu.utils.imports import symbol_by_name
 
 logger: Final = logging.getLogger("django_pgbus")
 
-# The methods that Celery calls after `__init__`, and `runworker` does not. No test notices if Celery adds one.
+# The methods in which a step does its work after `__init__`. `runworker` calls none of them, nor `include_if()` or `info()`.
+# No test notices if Celery adds one.
 LIFECYCLE: Final = ("create", "include", "start", "stop", "close", "terminate", "shutdown", "register_with_event_loop")
 _instances: Final[list[Any]] = []  # Signals hold only weak references to the receivers that a step connects.
 

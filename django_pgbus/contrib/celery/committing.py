@@ -315,7 +315,7 @@ class Commit:
 
     def _retry_through_outages(self, step: Callable[[], object]) -> None:
         """
-        Call `step` until it succeeds. The task has ended, so its time limits do not run meanwhile.
+        Call `step`, and repeat it after a temporary database error. The task's time limits do not run meanwhile.
 
         A conflict, such as a deadlock, is retried at once, and an outage for as long as it lasts. An error that returns
         although the databases answer may never pass, so it is raised after `MAX_TRIES` such tries.

@@ -58,7 +58,7 @@ class RunnableConvertedTask(RunnableTask):
 
         ignores_result = message.headers.get("ignore_result") or app.conf.task_ignore_result
         has_canvas = any(message.embed.values())
-        # With this flag, `hooks.on_end()` enqueues the job that replays a success. A failure is always replayed.
+        # With this flag, `hooks.on_end()` enqueues the job that replays a success. A failure needs no such flag.
         job.reports_success = has_canvas or not (ignores_result or isinstance(app.backend, DisabledBackend))
         self._apply_time_limits(invocation, message)
         self._apply_task_options(job, message)

@@ -51,7 +51,7 @@ class Errbacks:
             _collecting.reset(reset_token)
 
     def store_backups(self, queue: str) -> None:
-        """Store a backup of each postponed call, in the caller's transaction if there is one."""
+        """If the task has `acks_late`, store a backup of each postponed call, in the caller's transaction if it has one."""
         if self.need_backups:
             self._backup_ids = {
                 call: backups.store(call, self._payload, queue, self._time_limit) for call in self.calls

@@ -94,9 +94,8 @@ class Project:
 
     app: Any
     tasks: Mapping[str, Any] = field(default_factory=dict)
-    has_all_tasks: bool = (
-        False  # False after a failed import, when a name that `tasks` lacks may still be the project's.
-    )
+    # False if the tasks were not loaded or an import has failed. A name that `tasks` lacks may then still be the project's.
+    has_all_tasks: bool = False
     sources: Sources = field(default_factory=Sources)
 
     @property

@@ -125,12 +125,13 @@ def _start() -> None:
     if pool() == THREAD:  # This process runs the tasks itself, so it also does what each of Celery's children would.
         _prepare_for_tasks()
     else:
-        # Celery sends this before each fork. Once is enough, because every child copies this state.
+        # Celery sends this before each fork. Once is enough, because a forked child copies this state, and a spawned child
+        # runs `_start()` itself.
         signals.worker_before_create_process.send(worker)
 
 
 def _patch_for_threads() -> None:
-    """Install the replacements at the end of this module, also where a task's module has imported `sleep` by name."""
+    """Replace the join flag's functions and `time.sleep`, also where a task's module has imported `sleep` by name."""
     # These differ if another library has wrapped the function in the meantime.
     unpatched_sleeps = (_sleep_at_import, time.sleep)
     patches.install(patches.When.CELERY_THREADS)
@@ -160,7 +161,7 @@ def _wait_for_predecessor() -> None:
 
 
 def _prepare_for_tasks() -> None:
-    # Only Celery's pools set the join flag, and it has no public setter.
+    # Celery's worker would set the join flag, which has no public setter.
     # Test: test_workers.py::test_limits_and_termination_interrupt_only_their_own_task
     _state._set_task_join_will_block(True)
     worker.app.loader.init_worker_process()

@@ -34,7 +34,7 @@ class RabbitSource:
     Takes messages one at a time. Those that stay are unacknowledged until the connection closes.
 
     A consumer would also receive messages beyond `--limit`. Each message that is received but stays counts as a delivery,
-    and a quorum queue drops a message after 20 of those.
+    and by default a quorum queue drops a message after 20 of those.
     """
 
     def __init__(self, connection: Any, queues: list[Any]) -> None:

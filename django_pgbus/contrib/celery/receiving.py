@@ -99,7 +99,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return super().drain_events(timeout, callback)
 
     def _new_scan(self) -> Iterator[tuple[int, str, bool]]:
-        """Yield the id of each waiting job, oldest first, with its reader's queue and `no_ack`."""
+        """Yield the id of each job that a reader may be offered, oldest first, with that reader's queue and `no_ack`."""
         readers = {sending.queue_name(queue): (queue, no_ack) for queue, no_ack in self.readers.values()}
         last_id = 0
         while page := sql.NEXT_JOBS.rows(after=last_id, limit=IDS_PER_PAGE):

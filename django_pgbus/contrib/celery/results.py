@@ -293,7 +293,7 @@ def _reading(job: Any, state: str, value: Any) -> Reading | None:
         status = "RUNNING" if job.status == "REPLACED" else job.status
     job_id = job.job_id if job and job.status != "REPLACED" else None
 
-    if status != backend_status:  # The backend has nothing, or the state of an earlier run, so its value is ignored.
+    if status != backend_status:  # The backend is behind the job or ahead of it, so its value is ignored.
         return Reading(status, _STATE_OF_STATUS[status], job_id)
     if status != "RUNNING":
         return Reading(status, state, job_id, value=value if state == states.SUCCESS else None)

@@ -180,7 +180,7 @@ def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     # It stays None if the job is kept for later, or if a try whose reply was lost has stored it. Neither is a refusal.
     outcome = None
     if data_migrations.is_running and connecting.call(data_migrations.hold, job, task_id):
-        at_once = False  # The job tables do not exist yet, so the migration's transaction has kept the job for later.
+        at_once = False  # The job cannot be created yet, so the migration's transaction has kept it for later.
     elif in_transaction and not at_once:
         outcome = store(job, task_id)
     else:
