@@ -83,7 +83,8 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     idempotent handler that has not completed the event gets an ordinary job. That job completes the claim, or is skipped
     if a duplicate handles the event first.
 
-    Return None, and enqueue nothing, if a duplicate is running. That is possible once the completed claim has been purged.
+    For a repeat of an idempotent handler, return None and enqueue nothing if a duplicate is running. That is possible once
+    the completed claim has been purged.
 
     Locks: processed_events.
     """

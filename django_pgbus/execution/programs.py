@@ -49,7 +49,7 @@ class Programs(RunState):
     Whether a run has started a program.
 
     The signal that stops a worker may also reach the job's programs, and so make the job fail. `stop_signal.py` therefore
-    requeues such a job if it fails during a shutdown, instead of counting an attempt.
+    normally requeues such a job if it fails after that signal, instead of counting an attempt.
     """
 
     were_started: bool = field(default=False, metadata=LOCAL)

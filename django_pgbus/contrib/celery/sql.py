@@ -103,8 +103,8 @@ AWAITED_IDS = Statement(
 _REVOKED = "EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)"
 IS_REVOKED = Statement(sql=f"SELECT {_REVOKED}")
 
-# Sets the start mark, and returns whether the id is revoked. Returns no row if an earlier run has started and was
-# interrupted, or if a later run has already ended.
+# Sets the start mark, and returns whether the id is revoked. Returns no row if another run's mark stands, if a later run
+# has already ended, or if PREVENT_START has stopped this run.
 START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids
@@ -126,14 +126,14 @@ _TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
 _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
     AND %(celery_tasks)s::jsonb ? task"""
 
-# Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements:
-# one that is revoked, has started before or has a locked row.
+# Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements,
+# such as one that is not plain, is revoked, has started before or has a locked row.
 # No mark is set if the claim has more jobs than free children: a marked job that was still waiting when its worker crashed
 # would fail without having run.
 #
 # - `claimed` and `for_children` are the claim's own tables: all its jobs, and those for the process pool.
-# - `cleared` has the claimed jobs that are not revoked. `is_once` says that the task lacks `acks_late`.
-# - `marked` sets the start marks of those that lack it.
+# - `cleared` has the plain jobs with a readable id that are neither suspects nor revoked.
+# - `marked` sets the start marks of those with `is_once`, which says that the task lacks `acks_late`.
 # - `is_marked` is true for a marked job, false for a cleared one that needs no mark, and otherwise NULL.
 CLAIM_AND_START = Statement(
     sql=claim_for_pools(
