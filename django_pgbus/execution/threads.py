@@ -134,7 +134,7 @@ _running_jobs: Final[dict[Delivery, Runner]] = {}
 # The threads that each job has started, and the futures of its pool calls.
 _threads_and_futures: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}
 # This is only kept if `DISABLED_PATCHES` turns off the patch of `Thread.start()`.
-# `has_threads()` then takes every newer thread for one that the job may have started.
+# `has_threads()` then assumes that the job may have started a newer thread, unless it is the worker's or an executor's.
 _threads_before_job: Final[dict[Delivery, set[threading.Thread]]] = {}
 # The failed pool calls whose errors a job has read with `Future.result()` or `exception()`, until its workflow takes them
 # with `take_read_errors()`. The inner key is the *parent*: the pool call that has submitted the failed one. One call per
@@ -180,7 +180,7 @@ def move_to_task(job: Delivery) -> None:
 
 
 def job_ended(job: Delivery) -> None:
-    """Forget `job`. Its daemon threads still work for it until another job starts."""
+    """Forget `job`. Its daemon threads still work for it, unless another job is running or has run since."""
     _last_ended_identity.append(identity_of(job))
     _running_jobs.pop(job, None)
     _threads_and_futures.pop(job, None)

@@ -14,7 +14,7 @@ from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
 
 PART: Final = "counting of runs"  # names this work in the `loop_failed` signal
-FIRST_WRITE_SECONDS: Final = 1.0  # the shortest time from the first unwritten run to its write
+FIRST_WRITE_SECONDS: Final = 1.0  # the shortest time from the first unwritten run to its write, except at shutdown
 MAX_WRITE_INTERVAL_SECONDS: Final = 2.0  # so that the current rates follow a change within seconds
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
@@ -36,7 +36,7 @@ class Counter:
         self._tally = Tally()
         self._next_write_at = 0.0
         self._written_at = float("-inf")
-        self.flush_requested = False  # The completer sets this at shutdown, which then waits until it is cleared here.
+        self.flush_requested = False  # The completer sets this at shutdown, to have the counts written at once.
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
         """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
@@ -53,7 +53,7 @@ class Counter:
 
     @property
     def has_unwritten(self) -> bool:
-        """Return whether a shutdown has to wait for another write."""
+        """Return whether any counts have not been written yet."""
         return bool(self._tally)
 
     def write_if_due(self) -> float:
