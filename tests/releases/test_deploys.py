@@ -1,4 +1,4 @@
-"""Carry out generated deploys with real processes. tools/chaos/README.md describes the changes and the checks."""
+"""Carry out generated deploys with real processes. The changes and the checks are in tools/chaos/deploys."""
 
 import pytest
 

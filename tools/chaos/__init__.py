@@ -1,7 +1,7 @@
 """
 Run every kind of work under every kind of fault, and check the guarantees from outside the package.
 
-`python3 dev.py chaos` runs it. README.md describes the scenarios, the workload, the faults and the checks.
+`python3 dev.py chaos` runs it. README.md explains the options and the report, and lists the module of each check.
 """
 
 import os

@@ -1,4 +1,14 @@
-"""Check that a frozen or vanished worker holds up enqueues and healthy workers for no longer than the guarantees say."""
+"""
+Check that a frozen or vanished worker holds up enqueues and healthy workers for no longer than the guarantees say.
+
+One of our transactions must end within a lease. A transaction is ours if it is on a dedicated connection, or has written
+the outcome of a job, step or stream entry. Any other transaction must end within 65 seconds after `vanish`. After
+`freeze_for_good` it has no bound, so that fault avoids it. A bound begins when the worker goes silent, or when its last
+statement ends if that is later.
+
+Throughout the run, no statement may wait for a lock for longer than a lease. Time does not count while a silent
+transaction is within its bound, or while a process is stopped, stalled or starved.
+"""
 
 from __future__ import annotations
 

@@ -19,7 +19,8 @@ LATE: Final = timedelta(seconds=1)
 AROUND: Final = timedelta(seconds=15)  # that are told before and after what is wrong
 DYING: Final = timedelta(seconds=3)  # from the beginning of a job that ends its process until the process is gone
 
-# The worker is stopped and continued until it is caught in a transaction, and then never runs again.
+# The worker is stopped and continued until it is caught in a transaction, and then never runs again. These faults
+# excuse what `kill_worker` and `stop_worker` do, and only for the silent worker's own processes.
 FOR_GOOD: Final = frozenset({"freeze_for_good", "vanish"})
 KILLS: Final = FOR_GOOD | {"kill_child", "kill_worker", "kill_pool_child", "poison"}
 STOPS: Final = frozenset({"deploy", "skew", "kill_supervisor"})  # SIGTERM: what does not end in time is handed back

@@ -204,7 +204,11 @@ class Chaos:
         return int(patiently(self.count_open)[0][0]) + self.streams.open()
 
     def settle(self) -> int:
-        """Wait until no work is left. Return the amount that is left if progress stops or the time runs out."""
+        """
+        Wait until no work is left. Return the amount that is left if progress stops or the time runs out.
+
+        The checks `stranded` and `lost` then report what is left.
+        """
         start = moved = time.monotonic()
         seen = None
         while left := self._open():

@@ -1,7 +1,8 @@
 """
-What must not be found in the books, one function each: pure, and shown red in test_checks.py.
+The basic checks of jobs, and `CHECKS`, which gives each check of jobs its name in the report.
 
-Each returns sentences, one for each violation, that name the jobs and the moments.
+Each check is a pure function of the records. It yields one sentence per violation, which names the jobs and the times.
+tests/tools/test_chaos_checks.py shows that the checks can fail.
 """
 
 from __future__ import annotations
@@ -41,17 +42,17 @@ def rolled_back(records: Records) -> Iterator[str]:
 
 
 def stranded(records: Records) -> Iterator[str]:
-    """Yield what still stands somewhere when all is quiet."""
+    """Yield each job that is still ready, running, delayed or parked at the end."""
     yield from records.left
 
 
 def held(records: Records) -> Iterator[str]:
-    """Yield slots and keys that somebody holds when all is quiet."""
+    """Yield each slot or key that is still held at the end."""
     yield from records.held
 
 
 def duplicated(records: Records) -> Iterator[str]:
-    """Yield each run that followed another of its job, where nothing explains that the other was not the last."""
+    """Yield each job that ran twice in one delivery, or ran again without a cause."""
     causes = Causes(records.faults, records.runs)
     for id, runs in records.runs_of().items():
         moves = records.moves.get(id, [])
@@ -63,7 +64,11 @@ def duplicated(records: Records) -> Iterator[str]:
 
 
 def explained(run: Run, following: Run, moves: list[Move], causes: Causes) -> bool:
-    """Return whether it is clear why the run was not the last of its job."""
+    """
+    Return whether a failure, snooze, kill, shutdown or expired lease explains why the job ran again.
+
+    A lost connection excuses a second run only for a transactional job.
+    """
     if run.outcome in {"failed", "snoozed", "refused"}:
         return True
     if any(move.lapsed and run.delivery in {move.delivery, move.delivery - 1} for move in moves):
@@ -73,12 +78,12 @@ def explained(run: Run, following: Run, moves: list[Move], causes: Causes) -> bo
 
 
 def over_the_limit(records: Records) -> Iterator[str]:
-    """Yield each moment at which more runs of a limit were fenced in than allowed."""
+    """Yield each time at which more runs were active than a limit allows. `overlaps` defines an active run."""
     yield from records.over_the_limit
 
 
 def two_holders(records: Records) -> Iterator[str]:
-    """Yield each moment at which two runs of a uniqueness key were fenced in."""
+    """Yield each time at which two runs with one uniqueness key were active."""
     yield from records.two_holders
 
 
@@ -106,7 +111,11 @@ def effects(records: Records) -> Iterator[str]:
 
 
 def wrong_endings(records: Records) -> Iterator[str]:
-    """Yield each job that ended otherwise than it should: dead letters that should not be, and successes."""
+    """
+    Yield each job that wrongly succeeded, wrongly became a dead letter, or died after the wrong number of attempts.
+
+    A job may be discarded only if it was cancelled or has a successor, and may expire only if it has a deadline.
+    """
     cancelled = records.cancelled()
     for id, sent in records.sent.items():
         for ending in records.endings.get(id, []):
@@ -135,14 +144,14 @@ def unearned(records: Records) -> Iterator[str]:
 
 
 def poisoned(records: Records) -> Iterator[str]:
-    """Yield each job that ended its process more often than it has attempts, and one more."""
+    """Yield each job that killed more processes than its maximum attempts plus one."""
     for id, runs in records.runs_of().items():
         if runs[0].kind == "poison" and len(runs) > FEW + 1:
             yield f"#{id} ran {len(runs)} times: {_story(records.moves.get(id, []))}"
 
 
 def unbalanced(records: Records) -> Iterator[str]:
-    """Yield each batch that does not add up in the end, or was not called back once."""
+    """Yield each batch whose final counts are wrong, or whose callbacks did not occur exactly once."""
     yield from records.batches
 
 
@@ -207,7 +216,7 @@ def _last(moves: list[Move]) -> str:
 
 
 def _story(moves: list[Move]) -> str:
-    """Return the last moves in short: place, delivery/attempts."""
+    """Return a job's last moves, each as its place, delivery/attempts and time."""
     return " > ".join(
         f"{'leased' if move.leased else 'LAPSED' if move.lapsed else move.place}"
         f"{f' {move.reason}' if move.reason else ''} {move.delivery}/{move.attempts} {move.at:%M:%S.%f}"[:-3]

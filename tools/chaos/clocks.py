@@ -1,4 +1,9 @@
-"""A wall clock that is wrong, for one worker: a small library, compiled when it is needed and loaded before others."""
+"""
+Give one worker a wrong wall clock, by preloading a small library that is compiled on demand.
+
+The library shifts CLOCK_REALTIME and leaves the monotonic clocks alone. `faketime` 0.9.10 cannot do this: it either
+shifts the monotonic clock too, or makes `time.sleep` fail with EINVAL.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 The checks for cancelled, expiring, rate-limited, debounced and replaced jobs. Each yields one sentence per violation.
 
 All times come from the database's clock.
+
+A start is recorded slightly after it happens, so `started_late` and `over_the_rate` treat it as a range, which
+`_earliest_start` defines. They fail only if every time in the range is a violation.
 """
 
 from __future__ import annotations
@@ -123,7 +126,11 @@ def expired_early(records: Records) -> Iterator[str]:
 
 
 def over_the_rate(records: Records) -> Iterator[str]:
-    """Yield each window that contains too many starts, wherever each start lay within its possible range."""
+    """
+    Yield each window that contains too many starts, wherever each start lay within its possible range.
+
+    One period may contain `to + burst - 1` starts, and ten periods ten times as many.
+    """
     causes = Causes(records.faults)
     for kind, rate in RATES.items():
         starts = sorted((_earliest_start(records, r, causes), r.began, r.id) for r in records.runs if r.kind == kind)
@@ -215,7 +222,13 @@ def _claim(records: Records, run: Run) -> Move | None:
 
 
 def _earliest_start(records: Records, run: Run, causes: Causes) -> datetime:
-    """Return the earliest time at which the worker can have decided to start the run. The latest is `run.began`."""
+    """
+    Return the earliest time at which the worker can have decided to start the run. The latest is `run.began`.
+
+    The range reaches back from the record by the time that the task measured for writing it, plus `CALL_LAG`, but never
+    past the claim. It begins at the claim if the process was stopped or starved, or died before it stored the
+    measurement.
+    """
     claim = _claim(records, run)
     claimed = run.began if claim is None else claim.at
     if run.lag is None or causes.any(FREEZES, run.pid, claimed, run.began):

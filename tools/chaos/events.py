@@ -28,7 +28,12 @@ def declare() -> None:
 
 
 def check(causes: Causes) -> dict[str, list[str]]:
-    """Return the violations by check."""
+    """
+    Return the violations by check.
+
+    `events` fails if a handler did not finish a published event as often as it should, and `event-effects` if a
+    transactional handler did not take effect that often. `event-claims` fails if a run was repeated without a cause.
+    """
     published = Counter(event for (event,) in execute("SELECT event FROM chaos_published"))
     kills = causes.kills(REPEATS)
     _, _, unexplained = event_checks.repeats(event_checks.noted(), kills)

@@ -2,7 +2,7 @@
 The faults that affect the workers, the server and the connections between them.
 
 Each fault is recorded with the affected processes, and the database's time before and after it. A lasting fault ends
-when its time is over, and other faults may happen meanwhile.
+when its time is over. Other faults may happen meanwhile, but only one fault of the proxy is active at a time.
 """
 
 from __future__ import annotations
@@ -81,6 +81,7 @@ class Faults(Deck):
             patiently("INSERT INTO chaos_kills (pid) VALUES (%s)", pid)
 
     def kill_child(self) -> Any:
+        """Send SIGKILL to one worker process."""
         children = self.fleet.children()
         pids = [self.random.choice(children)] if children else []
         self._kill(pids)
@@ -106,6 +107,7 @@ class Faults(Deck):
         return [templates[pid] for pid in pids], pids
 
     def kill_worker(self) -> Any:
+        """Send SIGKILL to a supervisor and its processes, and start the worker again."""
         member = self.random.choice(self.fleet.members)
         pids = member.pids()
         os.kill(member.worker.pid, signal.SIGKILL)  # first, so that nobody starts children meanwhile
@@ -140,6 +142,7 @@ class Faults(Deck):
         return pids, detail, seconds, lambda: _signal(pids, signal.SIGCONT)
 
     def stop_child(self) -> Any:
+        """Suspend a worker process for one and a half leases."""
         children = self.fleet.children()
         return self._stop([self.random.choice(children)] if children else [], "")
 
@@ -149,6 +152,7 @@ class Faults(Deck):
         return self._stop([self.random.choice(children)] if children else [], "", 0.5)
 
     def stop_worker(self) -> Any:
+        """Suspend a supervisor and its processes for one and a half leases."""
         member = self.random.choice(self.fleet.members)
         return self._stop(member.pids(), member.name)
 
@@ -157,10 +161,16 @@ class Faults(Deck):
         return self._silence("freeze_for_good")
 
     def vanish(self) -> Any:
-        """Let a worker's host vanish inside a transaction of the user's code."""
+        """Let a worker's host vanish inside a transaction of the user's code. Not even keepalives are answered."""
         return self._silence("vanish")
 
     def _silence(self, fault: str) -> Any:
+        """
+        Silence the proxied worker for good, and start a replacement behind a new proxy.
+
+        The fault lasts until the server has ended the silent worker's bounded transactions, or they are two leases
+        overdue.
+        """
         self.revive()
         (member,) = (member for member in self.fleet.members if member.proxied)
         silent, pids = SilentWorker(fault, member.worker, self.fleet.proxy), member.pids()
@@ -230,9 +240,11 @@ class Faults(Deck):
     # --- the server -------------------------------------------------------------------------------------
 
     def restart(self) -> Any:
+        """Stop PostgreSQL as in a crash, and start it up to two seconds later."""
         return self._restart("immediate")
 
     def restart_cleanly(self) -> Any:
+        """Restart PostgreSQL with a fast shutdown."""
         return self._restart("fast")
 
     def _restart(self, mode: str) -> Any:
@@ -242,6 +254,7 @@ class Faults(Deck):
         return (self.fleet.children(),)
 
     def _terminate(self, like: str) -> Any:
+        """Call `pg_terminate_backend()` for the workers' sessions whose name matches."""
         return self.fleet.children(), f"{terminate(like)} sessions"
 
     def end_job_sessions(self) -> Any:
@@ -272,6 +285,7 @@ class Faults(Deck):
     # --- the way ----------------------------------------------------------------------------------------
 
     def drop(self) -> Any:
+        """Reset all connections through the proxy."""
         return self.fleet.proxied(), f"{self.fleet.proxy.drop()} connections"
 
     def _proxied_after(self, end: Callable[[], None]) -> Callable[[], list[int]]:
@@ -284,10 +298,12 @@ class Faults(Deck):
         return over
 
     def refuse(self) -> Any:
+        """Reset all connections through the proxy, and refuse new ones for up to three seconds."""
         self.fleet.proxy.refuse()
         return self.fleet.proxied(), "", self.random.uniform(1, 3), self._proxied_after(self.fleet.proxy.admit)
 
     def delay(self) -> Any:
+        """Add 50 to 250 ms of latency in both directions."""
         self.fleet.proxy.delay = self.random.uniform(0.05, 0.25)
 
         def end() -> None:
@@ -318,6 +334,7 @@ class Faults(Deck):
     # --- an operator ------------------------------------------------------------------------------------
 
     def pause(self) -> Any:
+        """Pause a queue for five seconds."""
         queue = self.random.choice(QUEUES)
         lifecycle.pause_queue(queue)
         return [], queue, 5.0, lambda: _patiently_resume(queue)

@@ -1,4 +1,9 @@
-"""The workers of a run. One connects directly, one through the proxy, and one has a wrong clock."""
+"""
+The three workers of a run.
+
+`direct` and `skewed` connect through a Unix socket, and `proxied` through the proxy on the loopback interface. The clock
+of `skewed` is ten minutes ahead or behind.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@ Find runs that were active together although a concurrency limit or a uniqueness
 
 A run is active from its start until it ends, its process is killed, its delivery number is raised or its job is
 requeued after an expired lease. A run that starts at the instant when another ends does not overlap it.
+
+Triggers record the delivery numbers. A cancelled job is never requeued, so its run also stops being active when the job
+is archived with an expired lease or without a recorded end.
 """
 
 from __future__ import annotations

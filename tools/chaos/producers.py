@@ -1,5 +1,5 @@
 """
-Enqueue jobs of every kind.
+Enqueue jobs of every kind. The method `send_<kind>` of `Producer` sends the kind that `--kinds` names.
 
 Each job is recorded in the transaction that enqueues it, so the record is exact even if a commit's reply is lost.
 """
@@ -123,21 +123,26 @@ class Producer(Sender):
         self._send("async", tasks.awaits, self._seconds(0.0, 0.3))
 
     def send_unique(self) -> None:
+        """Enqueue a job with an `until_executed` key. A duplicate is discarded."""
         only = self._only("once")
         self._send("unique", tasks.once, only, self._seconds(), key=only)
 
     def send_alone(self) -> None:
+        """Enqueue a job with a `while_executing` key."""
         self._send("alone", tasks.alone, self._only("alone"), self._seconds(0.0, 0.1))
 
     def send_limited(self) -> None:
+        """Enqueue jobs under a concurrency limit of 1, 2 or 3."""
         task = self.random.choice((tasks.one, tasks.two, tasks.three))
         for _ in range(self.random.randint(1, 3)):
             self._send("limited", task, self._limit(task.func.__name__), self._seconds(0.0, 0.1))
 
     def send_limited_unique(self) -> None:
+        """Enqueue a job with a concurrency limit of 2 and a `while_executing` key."""
         self._send("limited_unique", tasks.two_alone, self._limit("2u"), self._only("2u"), self._seconds(0.0, 0.1))
 
     def send_limited_once(self) -> None:
+        """Enqueue a job with a concurrency limit of 1 and an `until_executed` key."""
         only = self._only("1o")
         self._send("limited_once", tasks.one_once, self._limit("1o"), only, self._seconds(0.0, 0.05), key=only)
 
@@ -178,6 +183,7 @@ class Producer(Sender):
         self._send("always", tasks.always, self._seconds())
 
     def send_slow(self) -> None:
+        """Enqueue a job that runs for longer than a lease."""
         self._send("slow", tasks.slow.using(queue_name="reports"), self.random.uniform(5, 7))
 
     def send_poison(self) -> None:
@@ -187,9 +193,11 @@ class Producer(Sender):
         self._send("snoozing", tasks.snoozing, self._seconds())
 
     def send_old_new(self) -> None:
+        """Enqueue a job of a task that one version of the `deploy` fault lacks."""
         self._send("old_new", self.random.choice((tasks.old, tasks.new)), self._seconds())
 
     def send_batch(self) -> None:
+        """Enqueue a batch with all three callbacks. In three of ten batches, a job fails permanently."""
         with Batch(f"of {self.name}", **batches.CALLBACKS) as batch:
             for _ in range(self.random.randint(2, 12)):
                 self._send("batch", tasks.in_batch, self._seconds(), batch=batch.id)
@@ -269,6 +277,7 @@ class Producer(Sender):
             self._send_many(kind, task, arguments, waiting - _execute(NOT_STARTED, [kind]))
 
     def send_backlog(self) -> None:
+        """Occupy every thread for about five seconds, once in `BACKLOG_EVERY` seconds."""
         if time.monotonic() >= self._next_backlog:
             self._next_backlog = time.monotonic() + BACKLOG_EVERY
             self._send_many("backlog", tasks.backlog, [0.3], BACKLOG_JOBS)

@@ -2,7 +2,8 @@
 Write the test's own records while the database comes and goes.
 
 `note()` uses a separate connection per thread, so a record is committed at once, whatever transaction the job is in.
-The `NOTES` setting can point that connection past the proxy, so that faults do not distort the records.
+The `NOTES` setting can point that connection past the proxy, so that only a restart of the server interrupts it and
+other faults do not distort the records.
 """
 
 from __future__ import annotations

@@ -15,7 +15,12 @@ MUCH: Final = 24 * 1024  # KiB
 
 
 def connections_leaked(samples: Samples, processes: int) -> Iterator[str]:
-    """Yield each kind of session of which there are more, when all is quiet, than so many worker processes want."""
+    """
+    Yield the sessions that have leaked by the end of the run.
+
+    No more sessions may share a name than there are worker processes. No job's session may remain, and no session may be
+    idle in a transaction that is older than two seconds.
+    """
     if not samples.sessions:
         yield "nobody looked"
         return
@@ -29,7 +34,11 @@ def connections_leaked(samples: Samples, processes: int) -> Iterator[str]:
 
 
 def memory_grown(samples: Samples) -> Iterator[str]:
-    """Yield each process that needs much more in its last third than in the third after its warm-up."""
+    """
+    Yield each process that lived for at least a minute, and grew by both 25% and 24 MiB after its warm-up.
+
+    The check compares the highest sample of the first third after the warm-up with the lowest of the last third.
+    """
     for pid, seen in samples.memory.items():
         if not seen or seen[-1][0] - seen[0][0] < OLD:
             continue

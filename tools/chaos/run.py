@@ -7,7 +7,7 @@ Run the chaos test on a new PostgreSQL server, and print the result:
     python tools/chaos/run.py --scenario storm|mix|limits|pool       (the same options, with other defaults)
     python tools/chaos/run.py --scenario relay|failover|deploys        (each has its own --help)
 
-The exit status is 1 if a check fails. README.md describes the scenarios and the checks.
+The exit status is 1 if a check fails. tools/chaos/README.md describes the scenarios and the report.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ SCENARIOS: dict[str, dict[str, Any]] = {
         "whole_deck": True,
     },
     "mix": {"minutes": 1.0, "kinds": (), "only": ("kill_child",) * 3 + ("kill_worker",), "every": 5.0, "producers": 2},
+    # All jobs share one queue and priority. Faults are rare, so that the checks in usage.py judge most of the time.
     "limits": {
         "minutes": 1.0,
         "kinds": ("saturating", "backlog", "computing"),
@@ -47,6 +48,8 @@ SCENARIOS: dict[str, dict[str, Any]] = {
         "every": 8.0,
         "producers": 1,
     },
+    # Each worker process has four children, and runs async jobs and unrouted stream handlers itself. victims.py says
+    # what a killed child excuses.
     "pool": {
         "minutes": 3.0,
         "pool": "process",

@@ -25,7 +25,7 @@ def _is_redrive(before: Move, after: Move) -> bool:
 
 
 def deliveries(records: Records) -> Iterator[str]:
-    """Yield each step at which a delivery number did something other than it should."""
+    """Yield each move at which a delivery number fell, rose twice or changed otherwise than the move allows."""
     for before, after in _steps(records):
         risen = after.delivery - before.delivery
         if after.leased:
@@ -45,7 +45,11 @@ def deliveries(records: Records) -> Iterator[str]:
 
 
 def attempts(records: Records) -> Iterator[str]:
-    """Yield each step at which attempts were counted that were none, or forgotten."""
+    """
+    Yield each move that counted something that is not an attempt, or lost an attempt.
+
+    The count must restart after a finished step and after a redrive.
+    """
     outcomes = {(run.id, run.delivery): run.outcome for run in records.runs}
     outcomes |= dict.fromkeys(victims(records), "failed")
     for before, after in _steps(records):
@@ -117,7 +121,7 @@ def _may_fail(run: Run, after: Move, causes: Causes) -> bool:
 
 
 def lapsed(records: Records) -> Iterator[str]:
-    """Yield each lease that lapsed though nothing happened to its process while it lasted."""
+    """Yield each lease that expired although no fault affected its process."""
     causes = Causes(records.faults, records.runs)
     pids = records.worker_pids()
     names = KILLS | STOPS | LOSSES | SILENCES
@@ -130,7 +134,11 @@ def lapsed(records: Records) -> Iterator[str]:
 
 
 def suspects(records: Records) -> Iterator[str]:
-    """In a run with process pools, yield each job that was blamed for a crash although its worker process was unharmed."""
+    """
+    In a run with process pools, yield each job that was blamed for a crash although its worker process was unharmed.
+
+    A job is blamed if it becomes a suspect, or is requeued without getting its attempt back.
+    """
     causes, pids = Causes(records.faults, records.runs), records.worker_pids()
     for before, after in _steps(records) if records.children else ():
         if not before.leased or after.place != "line" or (pid := pids.get(before.worker)) is None:
@@ -141,7 +149,7 @@ def suspects(records: Records) -> Iterator[str]:
 
 
 def paused(records: Records) -> Iterator[str]:
-    """Yield each claim in a queue that had been paused for longer than anybody needs to hear of it."""
+    """Yield each claim from a queue that had been paused for `HEARD`, unless a fault kept the news from its process."""
     causes = Causes(records.faults, records.runs)
     pids = records.worker_pids()
     if not records.pauses:

@@ -3,6 +3,17 @@ Check that limits are used: a waiting job starts when its limit allows it and a 
 
 The checks judge only the time in which a start was certainly possible, and `summary()` says how much time that was. They
 read the jobs' own records and their claims, so they do not depend on how a limit is implemented.
+
+Time is judged while all of these hold:
+
+- A job has waited at least `CALL_LAG` for its first run. Jobs that can also wait for a second limit or a uniqueness key
+  do not count.
+- A live process has fewer jobs than threads for at least `MIN_FREE`. For a rate, it is enough that a thread runs a
+  `backlog` job which was enqueued after the waiting job.
+- No fault is active. A kill also excludes the next second, and any other fault the next five. Pausing another queue
+  excludes nothing.
+
+The default run has so many faults that it judges little. The `limits` scenario judges most of its time.
 """
 
 from __future__ import annotations
@@ -46,14 +57,24 @@ class SlotUse(NamedTuple):
 
 
 def rate_unused(records: Records) -> Iterator[str]:
-    """Yield each rate limit that started too few jobs in the judged time."""
+    """
+    Yield each rate limit that started too few jobs in the judged time.
+
+    The allowed starts are those of a limiter that starts a job whenever the spacing has passed and a thread is free or
+    takes a newer `backlog` job.
+    """
     for kind, use in _Timeline(records).rates().items():
         if use.allowed >= MIN_STARTS and use.starts < MIN_SHARE * use.allowed:
             yield f"{kind}: {use.starts} starts in {use.seconds:.1f} s, expected {MIN_SHARE:.0%} of {use.allowed}"
 
 
 def slot_idle(records: Records) -> Iterator[str]:
-    """Yield each time at which a slot stayed free although a job waited for it and a thread was free."""
+    """
+    Yield each time at which a slot stayed free although a job waited for it and a thread was free.
+
+    A slot counts as used from a job's first start to its last end. If a fault hit the job's process, it counts from that
+    claim until the job is archived. It also counts as used while its job is queued behind `backlog` or `computing` jobs.
+    """
     for key, use in _Timeline(records).slots().items():
         for since, until in use.idle:
             if until - since > MAX_IDLE:
@@ -61,7 +82,7 @@ def slot_idle(records: Records) -> Iterator[str]:
 
 
 def summary(records: Records) -> dict[str, dict[str, float]]:
-    """Return how much was judged, and how well the limits were used then."""
+    """Return how much time was judged, and how well the limits were used then. Slots sum the time of their keys."""
     timeline = _Timeline(records)
     slots = timeline.slots().values()
     idle = [span for use in slots for span in use.idle]

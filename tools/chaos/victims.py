@@ -1,4 +1,13 @@
-"""Find the one job that each killed child of a process pool may cost an attempt."""
+"""
+Find the one job that each killed child of a process pool may cost an attempt.
+
+A child that a fault or a `poison` job kills excuses one failed attempt and one repeated run of its own job. `counted`
+therefore fails if another job uses an attempt, `duplicated` if one runs twice, and `suspects` or `lapsed` if one is
+requeued.
+
+A killed template excuses nothing for jobs. A killed worker process excuses the same as it does with threads, for the jobs
+of all its children.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """
 Generate deploys of a project's code, and carry them out under traffic while processes are killed and PostgreSQL restarts.
 
-Exits with 1 if a check fails. tools/chaos/README.md describes the changes, the steps and the checks.
+Exits with 1 if a check fails. In tools/chaos/deploys, see changes.py, plan.py and checks.py for the details.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Draw what a deploy changes. One deploy adds, removes, renames and alters a declaration of every kind."""
+"""
+Draw what a deploy changes. One deploy adds, removes, renames and alters a declaration of every kind.
+
+The kinds are tasks, handlers, consumer groups, schedules, concurrency limits, ordered limits, rate limits and breakers.
+"""
 
 from __future__ import annotations
 

@@ -107,7 +107,12 @@ class Checker:
         return [self._describe(sent) for sent in unfinished if self._is_deployed(sent) and not self._may_wait(sent)]
 
     def _may_wait(self, sent: Sent) -> bool:
-        """Return whether the work may be stored under a new name whose release has migrated and is still awaited."""
+        """
+        Return whether the work may be stored under a new name whose release has migrated and is still awaited.
+
+        A rollback without `migrate` looks like a slow deploy if no new worker has started since `migrate`. Such work may
+        then wait for the day to pass.
+        """
         migrated, new = self.records.step("migrate_new").ended, self.subjects[sent.subject].new
         if self.plan.final == NEW or "migrate_old" in self.plan.steps or migrated == math.inf:
             return False
@@ -115,7 +120,11 @@ class Checker:
         return bool(new and (new.renamed or new.named)) and not has_started
 
     def lost(self) -> list[str]:
-        """Work whose code is deployed has run. Other work has run or is a dead letter."""
+        """
+        Work whose code is deployed has run. Other work has run or is a dead letter.
+
+        An event is owed to a handler while a worker declares it, and from its `migrate` on.
+        """
         return [
             f"{self._describe(sent)} {'is a dead letter' if sent.reference in self.dead else 'never ran'}"
             for sent in self._unfinished()
@@ -171,7 +180,12 @@ class Checker:
         return found
 
     def _was_removed(self, subject: Subject, sent: Sent | None) -> bool:
-        """Return whether the job met only workers of a release that had removed its code, before a rollback restored it."""
+        """
+        Return whether the job met only workers of a release that had removed its code, before a rollback restored it.
+
+        While only the new release runs, the code that it has removed is really gone. Its jobs may then use attempts and
+        become dead letters, even if a rollback follows.
+        """
         if subject.new and not (sent and sent.topic and sent.topic not in subject.new.topics):
             return False
         old = [shift for shift in self.records.shifts if shift.release == OLD]
@@ -241,6 +255,7 @@ class Checker:
         return max((getattr(code, field) or math.inf for code in codes if code), default=math.inf)
 
     def over_the_limit(self) -> list[str]:
+        """A limit holds if all running workers of the task's queue declare one. If they differ, the highest counts."""
         found = []
         for subject in self.plan.subjects:
             runs = self.runs[subject.name] if subject.kind in {"limit", "ordered"} else []

@@ -1,4 +1,9 @@
-"""Draw a deploy: its changes, the order of its steps, and the faults between them."""
+"""
+Draw a deploy: its changes, the order of its steps, and the faults between them.
+
+The steps of `FORWARD` are shuffled. Two of five deploys stall, and two of five are rolled back after three steps or more.
+Half of the rollbacks run `migrate`. Each fault happens once. Every deploy ends with `recover`, `pass_day` and `settled`.
+"""
 
 from __future__ import annotations
 

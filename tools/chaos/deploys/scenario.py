@@ -1,4 +1,10 @@
-"""Carry out one deploy under traffic, let it settle, and check the records."""
+"""
+Carry out one deploy under traffic, let it settle, and check the records.
+
+A web process sends jobs, events and entries during and after each step. The service behind the breakers is down from the
+start until `recover`. After that step, delays of up to ten minutes are skipped. Longer times pass by moving the stored
+timestamps.
+"""
 
 from __future__ import annotations
 
@@ -166,6 +172,7 @@ class Deploy:
         self._start(OLD)
 
     def restart_old(self) -> None:
+        """Restart the old worker, which from then on leaves out the queue `APART`."""
         self._start(OLD, serves_apart=False)
 
     def stop_old(self) -> None:
@@ -186,6 +193,7 @@ class Deploy:
         self._set_paused_keys(self.plan.final, None)
 
     def pass_day(self) -> None:
+        """Let 26 hours pass, with or without a restart of the worker."""
         (self._stop_for if self.plan.stops_overnight else self.database.let_pass)(DAY)
 
     def settled(self) -> None:

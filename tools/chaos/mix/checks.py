@@ -69,7 +69,7 @@ def _how(records: Records, id: int) -> str | None:
 
 
 def endings(records: Records, mixed: Mixed) -> Iterator[str]:
-    """Yield each job that ended in a way that neither its plan nor an operator explains."""
+    """Yield each job that ended in a way that neither its plan nor an operator explains, or had too many attempts."""
     cancelled = records.cancelled()
     # Cancelling a workflow, or discarding its dead letter, cancels its children too.
     discarded = [plan for id, plan in mixed.plans.items() if _how(records, id) in {"discarded", "expired"}]

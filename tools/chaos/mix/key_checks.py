@@ -52,7 +52,11 @@ def _in_turn(records: Records, mixed: Mixed) -> Iterator[tuple[Run, Run]]:
 
 
 def order(records: Records, mixed: Mixed) -> Iterator[str]:
-    """Yield each run of an ordered job that followed a run of a job that was enqueued later."""
+    """
+    Yield each run of an ordered job that followed a run of a job that was enqueued later.
+
+    The check compares the recorded runs of jobs from one producer. A redriven job is exempt unless it halted its key.
+    """
     for first, second in _in_turn(records, mixed):
         if mixed.plans[first.id]["turn"] > mixed.plans[second.id]["turn"]:
             yield f"{first.limited}: #{second.id} ran at {second.began}, after the later job #{first.id}"

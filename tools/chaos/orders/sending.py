@@ -1,4 +1,12 @@
-"""Enqueue orders and series, and act as the operator who cancels, redrives and discards them."""
+"""
+Enqueue orders and series, and act as the operator who cancels, redrives and discards them.
+
+- The operator cancels an order at a random time, in a step, in a wait, or while it waits for a child that never ends.
+  Three in ten cancellations are forced.
+- An order or its child gives up. The operator redrives it by id or in bulk, or discards the order.
+- A child gives up or exceeds the timeout of `gather`, and its parent goes on.
+- A series calls `restart()` two to seven times, while the operator enqueues duplicates with its key.
+"""
 
 from __future__ import annotations
 

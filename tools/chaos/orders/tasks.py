@@ -1,6 +1,10 @@
 """
 The orders, their children and the series.
 
+An order reserves stock, registers an `on_cancel` job and charges. The charge may be declined or raise `TryLater`, and the
+order then ships or, under `except Exception`, refunds. It sleeps, waits for a message until a timeout, and gathers two
+children. An async order charges beside another step, and runs both waits concurrently. Orders never expire.
+
 An atomic step records an *effect* in its own transaction. Other code records a *note*, which is committed at once.
 """
 

@@ -1,7 +1,7 @@
 """
 Send remote jobs from one database to two others over three NATS nodes, while the relay, the inboxes and the broker fail.
 
-Exits with 1 if a check fails. tools/chaos/README.md describes the workload, the faults and the checks.
+Exits with 1 if a check fails. In tools/chaos/relay, see producer.py, scenario.py and checks.py for the details.
 """
 
 from __future__ import annotations

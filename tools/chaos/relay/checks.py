@@ -53,7 +53,21 @@ class Records:
 
 
 def check(records: Records) -> dict[str, list[str]]:
-    """Return the violations of each check."""
+    """
+    Return the violations of each check.
+
+    - lost: A committed job has no effect. For the kind `unique`, neither job of a key has one.
+    - effects: A job took effect more than once.
+    - rolled-back: A job from a rolled-back transaction took effect.
+    - dead-letters: A database has a dead letter, of a job or of a stream entry.
+    - retried-entries: The relay retried an entry separately from its range.
+    - split-keys: Jobs with one key ran in both databases.
+    - over-the-limit, two-holders: More jobs ran at once than a limit or a uniqueness key allows.
+    - lag: At the end, the relay lags, an inbox has unread or unacknowledged messages, or a job is unfinished.
+    - faults: A planned fault did not happen, or had nothing in flight.
+    - untested: The other checks could have passed without testing anything.
+    - errors: A worker exited unexpectedly or ignored SIGTERM, or a recovery took longer than `--patience`.
+    """
     runs = Counter(effect.number for effect in records.effects)
     committed = {job.number for job in records.committed}
     by_key = effects_by_key(records)

@@ -1,4 +1,12 @@
-"""Run the relay scenario: send jobs, inject each fault, wait for the backlog and check the records."""
+"""
+Run the relay scenario: send jobs, inject each fault, wait for the backlog and check the records.
+
+The relay and each inbox run in two processes. A kill sends SIGKILL to both and to their supervisor, and the worker is
+then restarted. To hit the right moment, a deferred trigger makes the worker's COMMIT wait until the kill.
+
+The three databases share one PostgreSQL server, which is never stopped, and the workers that run the jobs are never
+killed. The default run covers those faults. Faults do not overlap, and network partitions and lost disks are not tested.
+"""
 
 from __future__ import annotations
 
@@ -81,6 +89,7 @@ class Scenario:
         return self._kill_in_commit(self.deployment.sender, "relay", "aborted")
 
     def kill_inbox_before_commit(self) -> int:
+        """Kill an inbox, and abort the transaction that it was committing."""
         return self._kill_in_commit(next(self._victims), "inbox", "aborted")
 
     def kill_inbox_after_commit(self) -> int:

@@ -110,13 +110,13 @@ class Found:
     ranges: int = 0
     alone: int = 0  # entries that were on their own for a while
     dead: int = 0
-    missing: list[str] = field(default_factory=list)
+    missing: list[str] = field(default_factory=list)  # committed, but skipped by a group
     evidence: list[str] = field(default_factory=list)  # of what is missing
     never_committed: list[str] = field(default_factory=list)  # handled though it was rolled back
     handled_after_commit: list[str] = field(default_factory=list)
     unexplained: list[str] = field(default_factory=list)  # handled again, and no kill says why
     out_of_order: list[str] = field(default_factory=list)
-    together: list[str] = field(default_factory=list)  # two of one key at once
+    together: list[str] = field(default_factory=list)  # two runs of one key at once, or a wrong claim of a range
     wrong_totals: list[str] = field(default_factory=list)
     wrong_messages: list[str] = field(default_factory=list)
     wrong_dead: list[str] = field(default_factory=list)

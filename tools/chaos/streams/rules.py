@@ -77,6 +77,9 @@ def held_up(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> di
 
     A run is timed by the arrival of its INSERT. There is at most one such run per fault and thread, because the handler
     waits for the reply and must notice its lost lease before it starts another.
+
+    A stall can delay the INSERT until another process has taken over. To provoke that, run the chaos test with
+    `--kinds streams --only stall --every 1 --stream-pace 0.12`.
     """
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:

@@ -19,6 +19,8 @@ from tools.chaos.streams import checks
 from tools.chaos.streams.producer import COPY_ABOVE, Producer, model_of
 from tools.chaos.streams.tables import CREATE, PARTITION, STREAM
 
+# A handler does not know its delivery number, so any fault that can cost a lease or a session excuses a repeated run.
+# Only `stream-together` checks which process held the lease.
 # Handlers write on Django's connection, so losing that session fails the run, which is then repeated.
 # A worker process that has lost its template is replaced, and hands its ranges back as in a stop.
 REPEATS: Final = KILLS | STOPS | SILENCES | LOSSES | {"kill_template"}

@@ -1,4 +1,10 @@
-"""Enqueue workflows and chains, and send the workflows' messages."""
+"""
+Enqueue workflows and chains, and send the workflows' messages.
+
+Each workflow has one message. It is sent with the enqueue, from an atomic step, while the workflow starts to wait, or up
+to a second later. Some sends follow one that was rolled back, and some are repeated with the same `id`. One workflow in
+ten gets no message and times out.
+"""
 
 from __future__ import annotations
 

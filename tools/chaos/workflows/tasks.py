@@ -2,6 +2,9 @@
 The workflows, their children and the links of chains.
 
 Every call of a step's function returns a new random value, so a value identifies the call that produced it.
+
+A workflow has two ordinary and two atomic steps, a `sleep`, a `receive` and a `gather` of up to four children. It is
+plain, async or limited. A link is plain, limited or transactional, and sometimes fails or snoozes.
 """
 
 from __future__ import annotations
