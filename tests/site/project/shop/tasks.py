@@ -15,7 +15,7 @@ from multiprocessing.pool import ThreadPool
 import celery
 from asgiref.sync import async_to_sync, sync_to_async
 from django.conf import settings
-from django.db import transaction
+from django.db import OperationalError, transaction
 
 import django_pgbus as pgbus
 from django_pgbus import task, workflows
@@ -73,7 +73,9 @@ def start_tasks():
 @task
 async def coroutine():
     await arecord("async", "orm")
-    await arecord("async", await Effect.objects.filter(feature="async", value="orm").acount())
+    await arecord(
+        "async", await Effect.objects.filter(feature="async", value="orm").values("value").distinct().acount()
+    )
     await arecord("async", await asyncio.to_thread(str, "to_thread"))
     await sync_to_async(record, thread_sensitive=False)("async", "sync_to_async")
     process = await asyncio.create_subprocess_exec("echo", "subprocess", stdout=subprocess.PIPE)
@@ -92,9 +94,21 @@ def start_async():
     async_to_sync(coroutine.aenqueue)()
 
 
+def record_in_thread(value, errors):
+    """Keep an error for the job. Python would only print it, so a job would succeed after a refused connection."""
+    try:
+        record("threads", value)
+    except OperationalError as error:
+        errors.append(error)
+
+
 class Subclass(threading.Thread):
+    def __init__(self, errors):
+        super().__init__()
+        self.errors = errors
+
     def run(self):
-        record("threads", "subclass")
+        record_in_thread("subclass", self.errors)
 
 
 shared_pool = ThreadPoolExecutor(2)
@@ -102,13 +116,16 @@ shared_pool = ThreadPoolExecutor(2)
 
 @task
 def threads():
+    errors = []
     for thread in (
-        threading.Thread(target=record, args=("threads", "target")),
-        threading.Timer(0, record, ("threads", "timer")),
-        Subclass(),
+        threading.Thread(target=record_in_thread, args=("target", errors)),
+        threading.Timer(0, record_in_thread, ("timer", errors)),
+        Subclass(errors),
     ):
         thread.start()
         thread.join()
+        if errors:
+            raise errors[0]
 
 
 @task
