@@ -47,7 +47,7 @@ def log(stream: Stream) -> str:
 
 def claim(group: str = "totals", limit: int = 100) -> Claimer:
     claimer = Claimer(group=group, limit=limit)
-    claimer.look()
+    claimer.probe()
     claimer.claim()
     return claimer
 

@@ -101,7 +101,7 @@ def test_a_probe_takes_no_transaction_id(log: Callable[[Stream], None]):
     claimer = Claimer()
     polls(claimer)
     assert cursor()[0] == stream.head()
-    assert ids_taken(claimer.look) == 0
+    assert ids_taken(claimer.probe) == 0
 
 
 def claims_whatever_it_sees(monkeypatch):
