@@ -42,9 +42,7 @@ def pool_defaults(option: str | None) -> PoolDefaults | None:
     if chosen_pool(option) == THREAD:
         return None
     app = celery_app()
-    children = _count(app.conf, "worker_concurrency")
-    max_jobs = _count(app.conf, "worker_max_tasks_per_child")
-    max_kibibytes = _count(app.conf, "worker_max_memory_per_child")
+    children, max_jobs, max_kibibytes = (_count(app.conf, name) for name in POOL_SETTINGS)
     is_solo = option is None and pool_name(app.conf) == "solo"
     return PoolDefaults(
         tasks=frozenset(app.tasks),
