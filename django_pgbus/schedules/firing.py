@@ -77,9 +77,8 @@ class _Due:
     slots: DueSlots
     history: History  # It already counts `slots` as fired, and is stored only if the schedule advances.
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    outcomes: list[ResultOrError | None] = field(
-        default_factory=list
-    )  # `_enqueue()` sets one for each of `to_enqueue`.
+    # `_enqueue()` sets one outcome for each of `to_enqueue`.
+    outcomes: list[ResultOrError | None] = field(default_factory=list)
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:

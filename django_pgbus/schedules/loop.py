@@ -59,9 +59,8 @@ class Scheduler(ConnectedLoop):
         self._has_connected = False
         self._previous_database_time: datetime | None = None
         self._burst_began: datetime | None = None  # the database's time at the first step of `--burst`
-        self.burst_done_at: float | None = (
-            None  # Monotonic. With `--burst`, the worker does not exit before this is set.
-        )
+        # With `--burst`, the worker does not exit before this monotonic time is set.
+        self.burst_done_at: float | None = None
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
         """The heartbeat thread reports this after each heartbeat, so that an idle scheduler needs no connection."""

@@ -393,10 +393,10 @@ def test_actions_work_for_a_hashed_key(admin_client: Client) -> None:
 
 def test_a_run_that_began_after_the_page_was_shown_keeps_its_slot(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
-    page_context = run()
+    shown = run()
     url = address("release", key="a")
     hidden = dict(admin_client.get(url).context["hidden"])
-    complete(page_context)
+    complete(shown)
     assert run().id == second
     response = admin_client.post(url, {"post": "yes", **hidden}, follow=True)
     assert message_levels(response) == ["warning"]
