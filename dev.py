@@ -4,6 +4,7 @@ Set up a development environment and run a command in it. Needs only Python 3.11
 
     python3 dev.py demo   [arguments of the example's `manage.py demo`]
     python3 dev.py test   [--all] [arguments of pytest]
+    python3 dev.py coverage
     python3 dev.py lint
     python3 dev.py docs   [arguments of sphinx-build]
     python3 dev.py bench  [arguments of tools/benchmarks/run.py]
@@ -53,6 +54,7 @@ POSTGRES = "postgresql=18"
 FREE_THREADED = "--free-threaded"
 FREE_THREADED_PYTHON, FREE_THREADED_PACKAGE = "python3.14t", "python-freethreading=3.14"
 IN_ONE_PROCESS = "not (processes or mutation)"
+MEASURED = "not (release or mutation)"  # A mutation runs changed code under the name of the real file.
 GIL_CHECK = "import sys, psycopg, django_pgbus; sys.exit('Expected the GIL to be off.' if sys._is_gil_enabled() else 0)"
 LINT_IMPORTS = "from importlinter.cli import lint_imports_command; lint_imports_command()"
 ROOT_POSTGRES_PREFIX = "/var/cache/django-pgbus"
@@ -75,6 +77,18 @@ interrupted = threading.Event()  # Only the main thread gets a KeyboardInterrupt
 COMMANDS = {
     "demo": ("pool,prometheus,nats", "example", [["python", "example_project/manage.py", "demo"]], {}),
     "test": ("pool,orjson", "test", [["python", "-m", "pytest"]], {}),
+    "coverage": (
+        "pool,orjson",
+        "coverage",
+        [
+            ["python", "-m", "coverage", "erase"],
+            ["python", "-m", "coverage", "run", "-m", "pytest", "-q", "-n", "4", "--dist", "worksteal", "-m", MEASURED],
+            ["python", "-m", "coverage", "combine", "--quiet"],
+            ["python", "-m", "coverage", "html"],
+            ["python", "-m", "coverage", "report"],
+        ],
+        {},
+    ),
     "lint": (
         "pool,orjson",
         "lint",

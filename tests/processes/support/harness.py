@@ -23,7 +23,7 @@ from django.db import connection
 
 from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS
 from django_pgbus.worker.supervisor.process_group import RLIMIT_LOCKS
-from tests.processes.support import tasks
+from tests.processes.support import coverage_data, tasks
 from tests.processes.support.apps import DRAINING
 from tests.support import waiting
 
@@ -301,6 +301,15 @@ class RunWorker:
     def until_logged(self, text: str, seconds: float = TIMEOUT_SECONDS) -> None:
         until(lambda: text in self.log, seconds)
 
+    def save_coverage(self) -> None:
+        """Make each process of this worker write its coverage data and exit."""
+        self.children()  # `end()` cannot find the worker processes once their supervisor has exited.
+        pids = session_members(self.pid)
+        for pid in pids:
+            signal_if_there(pid, coverage_data.EXIT_SIGNAL)
+        deadline = time.monotonic() + coverage_data.EXIT_SECONDS
+        until(lambda: not any(map(alive, pids)) or time.monotonic() > deadline)
+
     def end(self) -> None:
         """Kill `runworker` and any of its worker processes that are still running."""
         with contextlib.suppress(OSError):
@@ -343,6 +352,8 @@ def started(folder: Path, settings: dict[str, Any], *, tell: bool = True) -> Ite
         yield start
     finally:
         for worker in workers:
+            if coverage_data.IS_MEASURED:
+                worker.save_coverage()
             worker.end()
             if tell:
                 print(f"--- {worker.log_file.name}\n{worker.log[-8000:]}")

@@ -6,6 +6,8 @@ import sys
 
 import django
 
+from tests.processes.support import coverage_data
+
 plain_setup = django.setup
 
 
@@ -21,6 +23,7 @@ def setup(*args, **kwargs):
 # These processes are short-lived, so scanning the imported modules at startup and exit is much of their CPU time.
 gc.disable()
 django.setup = setup
+coverage_data.handle_exit_signal()
 
 if __name__ == "__main__":
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "tests.processes.support.settings")
