@@ -82,7 +82,7 @@ def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs)
     assert streams["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
     assert streams["median"]["paced_rate"] > 0
     assert streams["median"]["claim_1"] > 0
-    assert schedules["checks"] == {"lost": 0, "doubled": 0}
+    assert schedules["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
     assert min(schedules["median"][name] for name in ("plain_s", "unique_s", "enqueue_p99_ms")) > 0
 
 
@@ -109,6 +109,7 @@ def test_bench_measures_the_cost_of_an_enqueue_a_network_and_a_start(postgres_pr
     assert parts["startup"]["median"]["pgbus_checks_mb"] > parts["startup"]["median"]["bare_checks_mb"]
     for part in parts.values():
         assert min(summarize(part)["figures"].values()) > 0
+        assert summarize(part)["runs"] == part["runs"]
 
 
 @pytest.mark.release
@@ -116,7 +117,7 @@ def test_bench_measures_the_cost_of_an_enqueue_a_network_and_a_start(postgres_pr
 def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=100", "--parts=celery", "--json")
     result = json.loads(dev("bench", "everyday", *options, BENCH_PEERS="").splitlines()[-1])
-    assert result["checks"] == {"lost": 0, "doubled": 0}
+    assert result["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
     for system in ("transport", "transport_kept"):
         assert min(result["median"][f"{system}_{name}"] for name in ("20_cpu_ms", "drain")) > 0
     assert {goal["met"] for goal in result["goals"].values()} == {None}
@@ -127,7 +128,7 @@ def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_prog
 def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=300", "--json")
     result = json.loads(dev("bench", "pool", *options, BENCH_PEERS="").splitlines()[-1])
-    assert result["checks"] == {"lost": 0, "doubled": 0}
+    assert result["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
     assert min(result["median"][f"pool_{name}"] for name in ("20_cpu_ms", "drain", "compute_rate", "pss_mb")) > 0
     assert result["median"]["pool_two_start_cpu_s"] > 0
     assert result["median"]["pool_two_pss_mb"] > 150
@@ -163,8 +164,9 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
 def test_bench_measures_a_backlog_in_every_run(postgres_programs, arguments, figures):
     options = ["--runs=2", "--jobs=20", "--seconds=0.2", "--json"]
     result = json.loads(dev("bench", *arguments, *options, BENCH_PEERS="").splitlines()[-1])
-    assert result["checks"] == {"doubled": 0, "over_limit": 0}
-    assert [set(run) for run in result["runs"]] == [figures, figures]
+    assert result["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
+    rates = [{name for name in run if not name.endswith("_flush_ms")} for run in result["runs"]]
+    assert rates == [figures, figures]
 
 
 @pytest.mark.release

@@ -17,8 +17,8 @@ from typing import Any, Final
 from tools.benchmarks.record import ROOT, Record
 
 FOLDER: Final = ROOT / "docs/operations/benchmarks"
-FORMAT: Final = {"figures": "the value of one run, or the median, lowest and highest of several"}
-COPIED: Final = ("commit", "measured", "took", "environment", "settings", "ratios", "checks")
+FORMAT: Final = {"figures": "the median of the runs", "runs": "the figures of every run, in their order"}
+COPIED: Final = ("commit", "measured", "took", "environment", "settings", "ratios", "checks", "runs")
 # Each panel shows one benchmark, because only figures of the same runs are comparable.
 PANELS: Final = {
     "drain": {
@@ -42,12 +42,8 @@ TITLES: Final = {"drain": "Each system's own tasks", "pool": "Celery tasks in ei
 
 def summarize(part: dict[str, Any]) -> dict[str, Any]:
     """Return one benchmark's results in the form of the manual's record."""
-    figures = {}
-    for name, median in part["median"].items():
-        values = [run[name] for run in part["runs"] if run.get(name) is not None]
-        figures[name] = [median, min(values), max(values)] if len(values) > 1 else median
     goals = {name: goal["reached"] for name, goal in part["goals"].items()}
-    return {name: part[name] for name in COPIED} | {"goals": goals, "figures": figures}
+    return {name: part[name] for name in COPIED} | {"goals": goals, "figures": part["median"]}
 
 
 def as_text(benchmarks: dict[str, Any]) -> str:
@@ -65,10 +61,10 @@ def draw(benchmarks: dict[str, Any], path: Path) -> None:
     panels = chart.subplots(len(PANELS), sharex=True, height_ratios=[len(bars) for bars in PANELS.values()])
     for panel, (benchmark, bars) in zip(panels, PANELS.items(), strict=True):
         for name, label in bars.items():
-            figure = benchmarks[benchmark]["figures"].get(name)
-            if not isinstance(figure, list):
-                sys.exit(f"Expected several runs of {name}, found {figure}. Run `{benchmark} --runs 3` with its peers.")
-            median, lowest, highest = figure
+            rates = [run[name] for run in benchmarks[benchmark]["runs"] if name in run]
+            if len(rates) < 2:
+                sys.exit(f"Expected several runs of {name}, found {len(rates)}. Run `{benchmark}` with its peers.")
+            median, lowest, highest = benchmarks[benchmark]["figures"][name], min(rates), max(rates)
             color = "#2b8a63" if label.startswith("django-pgbus") else "#adb5bd"
             bar = panel.barh(label, median, xerr=[[median - lowest], [highest - median]], color=color)
             panel.bar_label(bar, fmt="{:,.0f}", padding=4)

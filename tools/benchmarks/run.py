@@ -34,11 +34,11 @@ from tools.benchmarks.server import Server
 
 # The benchmarks in the order of `all`, and the most runs that `all` gives each.
 MAX_RUNS: Final = {
-    "everyday": SOME,
-    "drain": SOME,
-    "keys": SOME,
-    "network": SOME,
-    "pool": SOME,
+    "everyday": None,
+    "drain": None,
+    "keys": None,
+    "network": None,
+    "pool": None,
     "jobs": None,
     "enqueue": None,
     "latency": None,
@@ -71,13 +71,14 @@ MAX_RUNS: Final = {
 }
 BENCHES: Final = tuple(MAX_RUNS)
 BUSY: Final = 1.0
-# These ignore --peers, and default to 3 runs.
+# These ignore --peers.
 OWN_PEERS: Final = ("everyday", "drain", "keys", "heldkey", "fleet", "network", "pool", "shop", "workflows")
+THREE_RUNS: Final = ("heldkey", "fleet", "shop", "workflows")  # by default; the others get five
 
 
 def main(arguments: list[str] | None = None) -> int:
     asked = parser().parse_args(arguments)
-    asked.runs = asked.runs or (3 if asked.bench in OWN_PEERS else 5)
+    asked.runs = asked.runs or (3 if asked.bench in THREE_RUNS else 5)
     peers = systems.names(asked.peers)
     place = Path(asked.json) if asked.json not in (None, "-") else None
     whole = asked.bench == "all"
@@ -152,14 +153,14 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
-    made.add_argument("--runs", type=int, help=f"number of runs (default 5; 3 for {', '.join(OWN_PEERS)})")
+    made.add_argument("--runs", type=int, help=f"number of runs (default 5; 3 for {', '.join(THREE_RUNS)})")
     made.add_argument(
         "--jobs",
         type=int,
         help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules; live: clients)",
     )
     made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
-    made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")
+    made.add_argument("--seconds", type=float, help="duration of a run or a turn, for timed benchmarks")
     made.add_argument("--parts", default="", metavar="NAMES", help="run only these parts of a benchmark that has parts")
     made.add_argument(
         "--calm",

@@ -6,9 +6,9 @@ The parts, for `--parts` (all but `kinds` run by default):
     default      20 and 100 jobs a second with Django's default CONN_MAX_AGE=0: pgbus and django-ox
     persistent   the same with CONN_MAX_AGE=600; these systems are named NAME_kept
     peers        adds the other peers to both, for half as long and only at 20 a second
-    drain        jobs a second from a backlog of `--jobs`, with persistent connections
+    drain        jobs a second from backlogs of at most `--jobs`, with persistent connections (`everyday/drains.py`)
     celery       one Celery task on Redis and on the pgbus transport, with and without persistent connections:
-                 20 a second, and a drain of the whole backlog
+                 20 a second, and a drain
     kinds        20 a second for a task, an async task, an event, a limited job and a stream entry
 
 The bare LISTEN loop runs in every part but `celery`. All workers stay up and the systems take turns, so only one has jobs
@@ -17,18 +17,15 @@ at a time. A turn lasts `--seconds` at 20 jobs a second and half as long at 100.
 
 from __future__ import annotations
 
-import contextlib
-import math
-import subprocess
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from tools.benchmarks import machine
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
+from tools.benchmarks.everyday.drains import Drains
+from tools.benchmarks.everyday.installation import POSTGRES, Installation, recording_failure, running
 from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, TRANSPORT, Queue, installed_peers
 from tools.benchmarks.figures import median_ratio, rounded
 from tools.benchmarks.goals import reached
@@ -38,8 +35,6 @@ DEFAULT_PARTS: Final = ("default", "persistent", "peers", "drain", "celery")
 PARTS: Final = (*DEFAULT_PARTS, "kinds")
 SECONDS: Final = 4.0
 WARM_UP_SECONDS: Final = 1.0  # no shorter than the peers' poll intervals
-BACKLOG: Final = 3000
-DRAIN_SECONDS: Final = 1.5
 CONN_MAX_AGE: Final = 600
 SLOW, FAST = 20, 100  # jobs a second
 
@@ -50,7 +45,7 @@ class Entrant:
 
     installation: Installation
     turns: dict[int, float]  # seconds at each rate
-    drain_seconds: float = 0  # 0 for no drain, and infinity to drain the whole backlog
+    drains: bool = False
 
 
 def run(bench: Bench) -> Report:
@@ -75,11 +70,12 @@ def compare(
     bench: Bench, entrants: list[Entrant], peers: list[Queue], versions: dict[str, str], **settings: Any
 ) -> Report:
     """Give each entrant its turns and drains in every run."""
-    backlog = bench.jobs or BACKLOG
     for name, version in versions.items():
         print(f"{name} {version}", file=sys.stderr)
     failed: dict[str, str] = {}
     runs: list[dict[str, Any]] = []
+    draining = [entrant.installation for entrant in entrants if entrant.drains]
+    drains = Drains(draining, failed, largest_backlog=bench.jobs)
     with running([entrant.installation for entrant in entrants]):
         servers = [pid for entrant in entrants for pid in entrant.installation.servers]
         for number in bench.each_run(*servers):
@@ -90,19 +86,15 @@ def compare(
                         with recording_failure(entrant.installation, failed):
                             runs[-1] |= trickle(entrant, rate, seed=number)
         runs = bench.in_calm(runs)
+        # The drains come last, because the vacuum after one would count as CPU time of the next turn.
         for entrant in entrants:
-            entrant.installation.kill_worker()
+            if not entrant.drains:
+                entrant.installation.kill_worker()
+        drains.warm_up()
         for figures in runs:
-            for entrant in entrants:
-                one = entrant.installation
-                if entrant.drain_seconds and one.name not in failed:
-                    with recording_failure(one, failed):
-                        figures[f"{one.name}_drain"] = rounded(one.drain(backlog, entrant.drain_seconds), 0)
-        checks: Counter[str] = Counter()
-        for entrant in entrants:
-            if entrant.drain_seconds == math.inf and entrant.installation.name not in failed:
-                checks.update(entrant.installation.faults())
-    settings |= {"backlog": backlog, "runs": bench.runs, **machine.describe()}
+            figures |= drains.run("_drain")
+        checks = drains.faults()
+    settings |= {"runs": bench.runs, **drains.describe(), **machine.describe()}
     settings |= {"others_used": bench.noise, "versions": versions, "postgres": POSTGRES}
     return Report(
         bench=bench.name,
@@ -119,7 +111,7 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
     main = [PGBUS, *(peer for peer in peers if peer.name == "ox")]
     others = [peer for peer in peers if peer not in main and "peers" in parts]
     default, persistent = "default" in parts, "persistent" in parts
-    drains = DRAIN_SECONDS if "drain" in parts else 0
+    drains = "drain" in parts
 
     def kept(queue: Queue, turns: dict[int, float]) -> Entrant:
         return Entrant(Installation(f"{queue.name}_kept", queue, CONN_MAX_AGE), turns if persistent else {}, drains)
@@ -140,7 +132,7 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
         transport = replace(TRANSPORT, python=redis[0].python) if redis else TRANSPORT
         for suffix, conn_max_age in (("", 0), ("_kept", CONN_MAX_AGE)):
             for queue in (*redis, transport):
-                yield Entrant(Installation(queue.name + suffix, queue, conn_max_age), {SLOW: seconds}, math.inf)
+                yield Entrant(Installation(queue.name + suffix, queue, conn_max_age), {SLOW: seconds}, drains=True)
     if "kinds" in parts:
         yield from (Entrant(Installation(kind, replace(PGBUS, kind=kind)), {SLOW: seconds}) for kind in KINDS)
 
@@ -150,19 +142,6 @@ def trickle(entrant: Entrant, rate: int, seed: int) -> dict[str, float]:
     network = {f"{one.name}_round_trip_ms": rounded(one.round_trip_ms())} if one.latency else {}
     figures = one.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed)
     return network | {f"{one.name}_{rate}_{name}": rounded(value) for name, value in figures.items()}
-
-
-@contextlib.contextmanager
-def recording_failure(installation: Installation, failed: dict[str, str]) -> Iterator[None]:
-    """Record a peer's failure in `failed` and go on without it. A failure of pgbus or the bare loop is raised."""
-    try:
-        yield
-    except (RuntimeError, subprocess.SubprocessError) as error:
-        if not installation.queue.distribution:
-            raise
-        failed[installation.name] = str(error)[:2000]
-        print(f"\n{error}", file=sys.stderr, flush=True)
-        installation.kill_worker()
 
 
 def ratios(runs: list[dict[str, Any]], peers: list[Queue]) -> dict[str, float | None]:

@@ -10,8 +10,8 @@ The parts, for `--parts` (all run by default):
     unique_limit_4     both `unique` and `limit_4`
     event              an event with its own id, and one idempotent handler
 
-Each job inserts one row through the ORM. Every system drains a backlog of `--jobs`, and is stopped `--seconds` after its
-first job. Duplicates are sent for a third of that time. Figures are named SYSTEM_PART, and count jobs or calls a second.
+Each job inserts one row through the ORM. The parts run one after another. A turn lasts about `--seconds`, and has at most
+`--jobs` (`everyday/drains.py`). Figures are named SYSTEM_PART, and count jobs or calls a second.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from dataclasses import replace
 from typing import Any, Final
 
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases.drain import describe, take_turns
-from tools.benchmarks.cases.everyday import BACKLOG, CONN_MAX_AGE, SECONDS
-from tools.benchmarks.everyday.backlogs import Backlog, Duplicates
-from tools.benchmarks.everyday.installation import running
+from tools.benchmarks.cases.everyday import CONN_MAX_AGE
+from tools.benchmarks.everyday.drains import Drains
+from tools.benchmarks.everyday.duplicates import Duplicates
+from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
 from tools.benchmarks.everyday.queues import PEERS, PGBUS, PGQUEUER, Queue, Rules, installed_peers
 from tools.benchmarks.figures import median_ratio
 from tools.benchmarks.report import Report
@@ -56,16 +56,26 @@ def run(bench: Bench) -> Report:
     parts = bench.parts or tuple(PARTS)
     if unknown := set(parts) - set(PARTS):
         raise SystemExit(f"Unknown part of `keys`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
-    backlog = bench.jobs or BACKLOG
-    seconds = bench.seconds or SECONDS
     peers, versions = installed_peers([peer for peer in (*PEERS, PGQUEUER) if peer.name in SUPPORTED])
-    installations = [one for part in parts for one in choose(part, [PGBUS, *peers])]
+    runs: list[dict[str, float]] = [{} for _ in range(bench.runs)]
+    turns: dict[str, object] = {}
     checks: Counter[str] = Counter()
-    with running(installations, prepare=lambda one: one.prepare(backlog)):
-        runs = take_turns(bench, installations, lambda one: one.measure(seconds, checks))
+    for part in parts:
+        installations = list(choose(part, [PGBUS, *peers]))
+        drains = Drains(installations, bench.failed, turn_seconds=bench.seconds, largest_backlog=bench.jobs)
+        part_bench = replace(bench, name=f"{bench.name} {part}", noise=[])  # `--calm` counts each part's runs apart.
+        with running(installations):
+            drains.warm_up()
+            servers = [pid for one in installations for pid in one.servers]
+            part_runs = part_bench.in_calm([drains.run() for _ in part_bench.each_run(*servers)])
+            checks.update(drains.faults())
+        for figures, part_figures in zip(runs, part_runs, strict=False):
+            figures |= part_figures
+        bench.noise.extend(part_bench.noise)
+        turns[part] = drains.describe()
     return Report(
         bench=bench.name,
-        settings=describe(bench, versions, parts=parts, backlog=backlog, seconds=seconds),
+        settings=bench.settings(parts=parts, turns=turns) | {"versions": versions, "postgres": POSTGRES},
         runs=runs,
         ratios={
             f"{part}_vs_{peer.name}": median_ratio(runs, f"pgbus_{part}", f"{peer.name}_{part}")
@@ -77,9 +87,9 @@ def run(bench: Bench) -> Report:
     )
 
 
-def choose(part: str, queues: list[Queue]) -> Iterator[Backlog | Duplicates]:
+def choose(part: str, queues: list[Queue]) -> Iterator[Installation]:
     """Yield an installation for each queue that supports the part."""
-    installation = Duplicates if part == "duplicate" else Backlog
+    installation = Duplicates if part == "duplicate" else Installation
     for queue in queues:
         if part in SUPPORTED[queue.name]:
             name = f"{queue.name}_{part}"

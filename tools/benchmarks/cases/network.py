@@ -1,8 +1,9 @@
 """
 network: the `everyday` comparison with 1 ms added to each round trip to PostgreSQL and Redis.
 
-Each system runs 20 jobs a second for `--seconds`, with default and with persistent connections, and drains a backlog of
-`--jobs` with persistent ones. The figures have the names of `everyday`. SYSTEM_round_trip_ms is measured before each turn.
+Each system runs 20 jobs a second for `--seconds`, with default and with persistent connections, and drains backlogs of
+at most `--jobs` with persistent ones. The figures have the names of `everyday`.
+SYSTEM_round_trip_ms is measured before each turn.
 
 `--parts kinds` instead adds 20 ms, and measures the items a second that one worker drains of each kind in BACKLOGS.
 Each item inserts one row. `--jobs` replaces the size of every backlog. This part always starts its own server.
@@ -18,7 +19,7 @@ from typing import Final
 from unittest import mock
 
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases.everyday import CONN_MAX_AGE, DRAIN_SECONDS, SECONDS, SLOW, Entrant, compare
+from tools.benchmarks.cases.everyday import CONN_MAX_AGE, SECONDS, SLOW, Entrant, compare
 from tools.benchmarks.cases.options import RESULT
 from tools.benchmarks.cases.rates import wait_for
 from tools.benchmarks.everyday.installation import Installation
@@ -51,11 +52,11 @@ def run(bench: Bench) -> Report:
     seconds = bench.seconds or SECONDS
     peers, versions = installed_peers()
     turns = {SLOW: seconds}
-    entrants = [Entrant(Installation(BARE.name, BARE, latency=LATENCY), turns, DRAIN_SECONDS)]
+    entrants = [Entrant(Installation(BARE.name, BARE, latency=LATENCY), turns, drains=True)]
     for queue in (PGBUS, *peers):
         entrants += [
             Entrant(Installation(queue.name, queue, latency=LATENCY), turns),
-            Entrant(Installation(f"{queue.name}_kept", queue, CONN_MAX_AGE, latency=LATENCY), turns, DRAIN_SECONDS),
+            Entrant(Installation(f"{queue.name}_kept", queue, CONN_MAX_AGE, latency=LATENCY), turns, drains=True),
         ]
     return compare(bench, entrants, peers, versions, seconds=seconds, latency_ms=1000 * LATENCY)
 

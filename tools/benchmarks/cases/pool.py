@@ -11,22 +11,21 @@ process pool runs. The systems take turns at each measurement:
     start_cpu_s       the CPU time of a new worker's processes, until two seconds after its first task
     pss_mb            their memory after a third of `--jobs`, and one CPU-bound task for each child
     two_*             the last two figures with two children
-    drain             tasks that insert one row, a second, from a backlog of `--jobs`
-    late_drain        the same with `task_acks_late`
+    drain             tasks that insert one row, a second, from backlogs of at most `--jobs` (`everyday/drains.py`)
+    late_drain        the same with `task_acks_late`, on a second worker of each system
 """
 
 from __future__ import annotations
 
-from collections import Counter
+import time
 from dataclasses import replace
 from itertools import product
-from math import inf
 from typing import Any, Final
 
-from tools.benchmarks import machine
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases.everyday import BACKLOG, CONN_MAX_AGE, SECONDS, SLOW, WARM_UP_SECONDS
-from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
+from tools.benchmarks.cases.everyday import CONN_MAX_AGE, SECONDS, SLOW, WARM_UP_SECONDS
+from tools.benchmarks.everyday.drains import Drains
+from tools.benchmarks.everyday.installation import ACKNOWLEDGE_SECONDS, POSTGRES, Installation, running
 from tools.benchmarks.everyday.queues import PROJECT, TRANSPORT, installed_peers
 from tools.benchmarks.figures import median_ratio, rounded
 from tools.benchmarks.goals import reached
@@ -34,11 +33,12 @@ from tools.benchmarks.report import Report
 
 CHILDREN: Final = 8
 WEIGHED: Final = {"two_": 2, "": CHILDREN}  # the number of children, by the prefix of the figures
-BACKLOG_PER_COMPUTATION: Final = 90
+JOBS: Final = 3000
+JOBS_PER_COMPUTATION: Final = 90
 
 
 def run(bench: Bench) -> Report:
-    seconds, backlog = bench.seconds or 2 * SECONDS, bench.jobs or BACKLOG
+    seconds, jobs = bench.seconds or SECONDS, bench.jobs or JOBS
     peers, versions = installed_peers()
     queues = [
         replace(peer, name="redis", worker=f"{PROJECT}.celery_worker -c {CHILDREN}")
@@ -49,32 +49,34 @@ def run(bench: Bench) -> Report:
     queues.append(replace(ours, python=queues[0].python) if queues else ours)
     queues = [replace(queue, celery_imports=(f"{PROJECT}.large",)) for queue in queues]
     systems = [Installation(queue.name, queue, CONN_MAX_AGE) for queue in queues]
+    late_systems = [
+        Installation(f"{queue.name}_late", replace(queue, celery_acks_late=True), CONN_MAX_AGE) for queue in queues
+    ]
+    drains = Drains([*systems, *late_systems], bench.failed, largest_backlog=jobs)
     runs: list[dict[str, Any]] = []
-    checks: Counter[str] = Counter()
-    with running(systems):
-        for number in bench.each_run(*(pid for one in systems for pid in one.servers)):
+    with running([*systems, *late_systems]):
+        for number in bench.each_run(*(pid for one in (*systems, *late_systems) for pid in one.servers)):
             runs.append({})
             for one in systems:
-                figures = one.compute(max(CHILDREN, backlog // BACKLOG_PER_COMPUTATION))
+                figures = one.compute(max(CHILDREN, jobs // JOBS_PER_COMPUTATION))
                 trickle = one.trickle(SLOW, seconds, min(WARM_UP_SECONDS, seconds), number)
                 figures |= {f"{SLOW}_{name}": value for name, value in trickle.items()}
                 runs[-1] |= {f"{one.name}_{name}": rounded(value) for name, value in figures.items()}
         runs = bench.in_calm(runs)
-        for one in systems:
+        drains.warm_up()
+        for figures in runs:
+            figures |= drains.run("_drain")
+        time.sleep(ACKNOWLEDGE_SECONDS)
+        for one in (*systems, *late_systems):  # Other workers would share the pages of the one that is weighed.
             one.kill_worker()
         for figures, (prefix, children), one in product(runs, WEIGHED.items(), systems):
-            weight = one.weigh(children, backlog // 3)
+            weight = one.weigh(children, jobs // 3)
             figures.update({f"{one.name}_{prefix}{name}": rounded(value) for name, value in weight.items()})
-        for figures in runs:
-            figures |= {f"{one.name}_drain": rounded(one.drain(backlog, inf), 0) for one in systems}
-            for one in systems:
-                figures[f"{one.name}_late_drain"] = rounded(one.drain(backlog, inf, acks_late=True), 0)
-        for one in systems:
-            checks.update(one.faults())
-    settings = {"seconds": seconds, "backlog": backlog, "runs": bench.runs, **machine.describe()}
+        checks = drains.faults()
+    settings = bench.settings(seconds=seconds, jobs=jobs, **drains.describe())
     return Report(
         bench=bench.name,
-        settings=settings | {"others_used": bench.noise, "celery": versions["celery"], "postgres": POSTGRES},
+        settings=settings | {"celery": versions["celery"], "postgres": POSTGRES},
         runs=runs,
         ratios={},
         goals=reached(

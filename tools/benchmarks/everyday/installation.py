@@ -14,13 +14,14 @@ import random
 import shlex
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import psycopg
 
@@ -34,17 +35,49 @@ from tools.benchmarks.redis import Redis
 from tools.benchmarks.server import round_trip_ms, socket_path
 from tools.benchmarks.systems import ROOT
 
-POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "shared_buffers": "128MB"}
+POSTGRES: Final = {
+    "fsync": "on",
+    "synchronous_commit": "on",
+    "full_page_writes": "on",
+    "shared_buffers": "128MB",
+    "track_wal_io_timing": "on",
+}
 DATABASE: Final = "everyday"
 TIMEOUT: Final = 90.0  # the longest wait for a worker to run the jobs that were sent
 SETTLE_SECONDS: Final = 2.0  # A worker may run its first job before all of its children have started.
-ACKNOWLEDGE_SECONDS: Final = 0.5  # If a worker is killed sooner, a later one with `acks_late` repeats its last tasks.
+ACKNOWLEDGE_SECONDS: Final = 0.5  # If a worker is killed sooner, the next one repeats its last jobs.
 COUNTERS: Final = f"SELECT xact_commit + xact_rollback, sessions FROM pg_stat_database WHERE datname = '{DATABASE}'"
 # The sessions of the worker's own threads, and those of its jobs. The producer and the benchmark each have one too.
 CONNECTIONS: Final = f"""
     SELECT count(*) FILTER (WHERE application_name LIKE 'pgbus%'), count(*) FILTER (WHERE application_name = '') - 2
     FROM pg_stat_activity WHERE datname = '{DATABASE}' AND backend_type = 'client backend'
 """
+OPEN_TRANSACTIONS: Final = f"""
+    SELECT count(*) FROM pg_stat_activity
+    WHERE datname = '{DATABASE}' AND backend_type = 'client backend' AND xact_start IS NOT NULL
+"""
+FLUSHES: Final = "SELECT sum(fsyncs), sum(fsync_time) FROM pg_stat_io WHERE object = 'wal'"
+FLUSHES_BEFORE_18: Final = "SELECT wal_sync, wal_sync_time FROM pg_stat_wal"
+
+
+@dataclass(frozen=True)
+class Turn:
+    """The measured part of a drain."""
+
+    jobs: int
+    seconds: float
+
+    @property
+    def rate(self) -> float:
+        return self.jobs / self.seconds
+
+
+@dataclass(frozen=True)
+class Flushes:
+    """How often a cluster has flushed its write-ahead log, and how long that took in all."""
+
+    number: int
+    milliseconds: float
 
 
 @dataclass(frozen=True)
@@ -59,7 +92,7 @@ class Reading:
 
 
 class Installation:
-    """A queue that is ready to be measured once `install()` has returned. Call `close()` in any case."""
+    """A queue that is ready to be measured after `install()` and `prepare()`. Call `close()` in any case."""
 
     def __init__(self, name: str, queue: Queue, conn_max_age: int = 0, *, latency: float = 0) -> None:
         self.name, self.queue, self.conn_max_age = name, queue, conn_max_age
@@ -96,6 +129,7 @@ class Installation:
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
             "celery_imports": self.queue.celery_imports,
+            "acks_late": self.queue.celery_acks_late,
             "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age, **address),
         }
         self._producer = enter(self._start(f"{PROJECT}.producer", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
@@ -103,6 +137,9 @@ class Installation:
         self._cleanup.callback(self.kill_worker)
         with self._without_latency():
             self._await_producer()
+
+    def prepare(self) -> None:
+        self.start_worker()
 
     def close(self) -> None:
         self._cleanup.close()
@@ -114,9 +151,7 @@ class Installation:
 
     def kill_worker(self) -> None:
         if self._worker is not None:
-            for pid in machine.family(self._worker.pid):
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            self._signal_worker(signal.SIGKILL)
             self._worker.wait()
             self._worker = None
 
@@ -146,37 +181,33 @@ class Installation:
         self._wait(lambda: self._rows() >= self._sent)
         return _per_job(before, after, waits)
 
-    def drain(self, backlog: int, seconds: float, *, acks_late: bool = False) -> float:
-        """Return the jobs a second that a new worker runs from a backlog, until it is empty or `seconds` have passed."""
-        self.kill_worker()
-        self.fill(backlog)
-        rate = self._time_new_worker(backlog, seconds, acks_late=acks_late)
-        if self._rows() >= self._sent:
-            time.sleep(ACKNOWLEDGE_SECONDS)
-        self.kill_worker()
-        return rate
-
-    def fill(self, backlog: int) -> None:
-        """Send jobs until `backlog` of them are waiting."""
-        done = self._rows()
+    def hold_backlog(self, jobs: int) -> None:
+        """Send jobs while the idle worker is suspended. They wait for `take_turn()`."""
+        self._wait(self._suspend_outside_transactions, pause=0.02)
         with self._without_latency():
-            self._request(backlog=backlog - (self._sent - done))  # A slow worker has left jobs from the previous drain.
+            self._request(backlog=jobs)
             self._await_producer()
-        self._sent = done + backlog
+        self._sent += jobs
+
+    def take_turn(self) -> Turn:
+        """Let the worker drain the backlog. Leave out its first tenth, in which the worker wakes and fills its threads."""
+        last_row = self._value("SELECT max(id) FROM everyday_row")
+        missing_rows = self._sent - self._rows()
+        new_rows = f"FROM everyday_row WHERE id > {last_row}"  # Counting all rows would take CPU time from the worker.
+        self._signal_worker(signal.SIGCONT)
+        self._wait(lambda: self._value(f"SELECT count(*) {new_rows}") + self._overruns() >= missing_rows)
+        starts = self._value(f"SELECT array_agg(at ORDER BY at) {new_rows}")
+        measured = starts[len(starts) // 10 :]
+        return Turn(jobs=len(measured) - 1, seconds=measured[-1] - measured[0])
+
+    def vacuum(self) -> None:
         self._database.execute("VACUUM ANALYZE")
 
-    def _time_new_worker(self, backlog: int, seconds: float, *, acks_late: bool = False) -> float:
-        began = time.time()
-        self._worker = self._start(self.queue.worker, acks_late=acks_late, stdout=self._output)
-        progress = f"SELECT count(*), min(at), max(at) FROM everyday_row WHERE at > {began}"
-
-        def finished() -> bool:
-            count, first, _ = self._database.execute(progress).fetchall()[0]
-            return bool(count >= backlog or (count > 1 and time.time() - first >= seconds))
-
-        self._wait(finished, pause=0.25)
-        count, first, last = self._database.execute(progress).fetchall()[0]
-        return float((count - 1) / (last - first))
+    def flushes(self) -> Flushes:
+        """Return the flushes since the cluster's start. A session reports them up to ten seconds late."""
+        query = FLUSHES if self._admin.info.server_version >= 180000 else FLUSHES_BEFORE_18
+        number, milliseconds = self._admin.execute(query).fetchall()[0]
+        return Flushes(int(number), milliseconds)
 
     def compute(self, jobs: int) -> dict[str, float]:
         """Keep the running worker busy with CPU-bound Celery tasks. Return their rate and its connections."""
@@ -213,10 +244,11 @@ class Installation:
         return {"start_cpu_s": start_seconds, "pss_mb": memory}
 
     def faults(self) -> dict[str, int]:
-        """Count the jobs that were sent and did not run, and the extra runs. A drain that was cut short leaves both."""
+        """Count the jobs that were sent and did not run, the extra runs, and the jobs that exceeded their limit."""
         # The time of its send identifies a job. The subtractions that store and recover that time are exact.
         jobs = int(self._value("SELECT count(DISTINCT at - waited) FROM everyday_row"))
-        return {"lost": self._sent - jobs, "doubled": self._rows() - jobs}
+        overruns = self._overruns()
+        return {"lost": self._sent - jobs - overruns, "doubled": self._rows() - jobs, "over_limit": overruns}
 
     def round_trip_ms(self) -> float:
         """Return the median time of an empty query at the address that the worker uses."""
@@ -236,6 +268,20 @@ class Installation:
                 stack.enter_context(relay.without_latency())
             yield
 
+    def _suspend_outside_transactions(self) -> bool:
+        """Suspend the worker, unless it is inside a transaction, whose locks could block the producer."""
+        self._signal_worker(signal.SIGSTOP)
+        if self._admin.execute(OPEN_TRANSACTIONS).fetchall()[0][0]:
+            self._signal_worker(signal.SIGCONT)
+            return False
+        return True
+
+    def _signal_worker(self, number: signal.Signals) -> None:
+        assert self._worker is not None
+        for pid in machine.family(self._worker.pid):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+
     def _run_one_job(self) -> None:
         self._request(times=[0])
         self._await_producer()
@@ -246,11 +292,11 @@ class Installation:
         query = "SELECT waited FROM everyday_row WHERE at BETWEEN %s AND %s"
         return [row[0] for row in self._database.execute(query, [before.at, after.at])]
 
-    def _start(self, arguments: str, *, acks_late: bool = False, **streams: Any) -> subprocess.Popen[bytes]:
+    def _start(self, arguments: str, **streams: Any) -> subprocess.Popen[bytes]:
         environment = os.environ | {
             "PYTHONPATH": os.pathsep.join(str(folder) for folder in (self.queue.package, ROOT) if folder),
             "DJANGO_SETTINGS_MODULE": f"{PROJECT}.settings",
-            "BENCH_EVERYDAY": json.dumps(self._settings | {"acks_late": acks_late}),
+            "BENCH_EVERYDAY": json.dumps(self._settings),
         }
         command = [self.queue.python, "-m", *shlex.split(arguments)]
         return subprocess.Popen(command, env=environment, cwd=self._log.parent, stderr=self._output, **streams)
@@ -286,6 +332,9 @@ class Installation:
     def _rows(self) -> int:
         return int(self._value("SELECT count(*) FROM everyday_row"))
 
+    def _overruns(self) -> int:
+        return int(self._value("SELECT count(*) FROM everyday_overrun"))
+
     def _read(self) -> Reading:
         assert self._worker is not None
         transactions, sessions = self._admin.execute(COUNTERS).fetchall()[0]
@@ -313,18 +362,13 @@ def _per_job(before: Reading, after: Reading, waits: list[float]) -> dict[str, f
     }
 
 
-AnyInstallation = TypeVar("AnyInstallation", bound=Installation)
-
-
 @contextlib.contextmanager
-def running(
-    installations: Sequence[AnyInstallation], prepare: Callable[[AnyInstallation], None] = Installation.start_worker
-) -> Iterator[None]:
+def running(installations: Sequence[Installation]) -> Iterator[None]:
     """Install and prepare the queues in parallel, and remove them all afterwards."""
 
-    def start(installation: AnyInstallation) -> None:
+    def start(installation: Installation) -> None:
         installation.install()
-        prepare(installation)
+        installation.prepare()
 
     with contextlib.ExitStack() as stack:
         # Redis ends with the thread that started it, so the threads must outlive the installations.
@@ -336,3 +380,16 @@ def running(
             if error:
                 raise error
         yield
+
+
+@contextlib.contextmanager
+def recording_failure(installation: Installation, failed: dict[str, str]) -> Iterator[None]:
+    """Record a peer's failure in `failed` and go on without it. A failure of pgbus or the bare loop is raised."""
+    try:
+        yield
+    except (RuntimeError, subprocess.SubprocessError) as error:
+        if not installation.queue.distribution:
+            raise
+        failed[installation.name] = str(error)[:2000]
+        print(f"\n{error}", file=sys.stderr, flush=True)
+        installation.kill_worker()

@@ -42,6 +42,7 @@ class Queue:
     broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     celery_pool: str = "prefork"
     celery_imports: tuple[str, ...] = ()
+    celery_acks_late: bool = False
     distribution: str = ""
     python: str = sys.executable
     package: Path | None = None  # a folder whose django_pgbus is imported instead of this checkout's
