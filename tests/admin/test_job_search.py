@@ -138,6 +138,23 @@ def test_a_search_that_is_cut_short_can_be_continued(admin_client, monkeypatch):
     assert not second.context["continue_url"]
 
 
+def test_a_text_search_that_is_cut_short_links_to_locks_if_the_text_may_be_a_key(admin_client, login, monkeypatch):
+    MessageFactory.create_batch(3, payload=rows.payload("order-abc"))
+    locks_url = reverse("admin:pgbus_semaphore_changelist", query={"q": "order-abc"})
+
+    def links_to_locks(client, **filters):
+        response = client.get(url(q="order-abc", **filters))
+        assert ids(response)
+        return f'href="{locks_url}"' in response.text
+
+    assert not links_to_locks(admin_client), "the search is complete"
+    find = paging.find
+    monkeypatch.setattr(paging, "find", lambda wanted, **options: find(wanted, **options | {"limit": 2}))
+    assert links_to_locks(admin_client)
+    assert not links_to_locks(admin_client, state="ready"), "the search leaves out parked jobs"
+    assert not links_to_locks(login("view_message", "view_blockedexecution")), "the user may not view Locks"
+
+
 def test_search_and_actions_cover_only_permitted_tables(login):
     ready, dead = MessageFactory(), DeadLetterFactory()
     client = login("view_message", "discard_job", "discard_dead_letter", "redrive_dead_letter")

@@ -6,10 +6,13 @@ import re
 from datetime import timedelta
 
 import pytest
+from django.contrib.admin import site
 from django.urls import reverse
 from django.utils.html import strip_tags
 
-from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
+from django_pgbus.actions.keys import RELEASE
+from django_pgbus.admin.common.objects import action_view
+from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, Subscription, UniquenessKey
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency, pgbus_locks
 from django_pgbus.observability.mcp.tools.why import pgbus_why
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -193,3 +196,16 @@ def test_a_key_in_place_of_a_queue_suggests_the_option(command, key):
     enqueue(one, key)
     assert "--key" in pgbus(command, key).err
     assert "--key" not in pgbus(command, "other").err
+
+
+def test_only_the_locks_page_offers_to_cancel_a_holder_instead_of_releasing_its_key(rf, admin_user):
+    hang(one, "a")
+    request = rf.get("/")
+    request.user = admin_user
+
+    def offers(model):
+        response = action_view(site.get_model_admin(model), request, RELEASE, {"key": "a"}, back="/")
+        return response.context_data["instead"]
+
+    assert len(offers(Semaphore)) == 1
+    assert offers(Subscription) == []
