@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
@@ -29,6 +30,16 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("
 
 
 # --- declaring ------------------------------------------------------------------------------------------
+
+
+def test_the_repr_of_a_stream_is_the_call_that_names_it():
+    assert repr(Stream("orders")) == "Stream('orders')"
+
+
+def test_the_signature_shows_which_options_are_unset_by_default():
+    """help() and editors show the repr of each default."""
+    parameters = inspect.signature(Stream).parameters
+    assert [repr(parameters[name].default) for name in ("retention", "partition_size")] == ["unset", "unset"]
 
 
 @pytest.mark.parametrize(
