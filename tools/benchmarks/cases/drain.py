@@ -21,15 +21,13 @@ def run(bench: Bench) -> Report:
     queues = [BARE, *peers]
     queues.insert(len(queues) // 2, PGBUS)
     installations = [Installation(queue.name, queue, CONN_MAX_AGE) for queue in queues]
-    drains = Drains(installations, bench.failed, turn_seconds=bench.seconds, largest_backlog=bench.jobs)
+    drains = Drains(bench, installations, bench.seconds)
     with running(installations):
-        drains.warm_up()
-        servers = [pid for one in installations for pid in one.servers]
-        runs = bench.in_calm([drains.run() for _ in bench.each_run(*servers)])
+        runs = drains.measure()
         checks = drains.faults()
     return Report(
         bench=bench.name,
-        settings=bench.settings(**drains.describe()) | {"versions": versions, "postgres": POSTGRES},
+        settings=bench.settings() | drains.describe() | {"versions": versions, "postgres": POSTGRES},
         runs=runs,
         ratios={f"vs_{queue.name}": median_ratio(runs, PGBUS.name, queue.name) for queue in (BARE, *peers)},
         checks=dict(checks),

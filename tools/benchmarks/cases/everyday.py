@@ -72,10 +72,10 @@ def compare(
     """Give each entrant its turns and drains in every run."""
     for name, version in versions.items():
         print(f"{name} {version}", file=sys.stderr)
-    failed: dict[str, str] = {}
+    failed = bench.failed
     runs: list[dict[str, Any]] = []
     draining = [entrant.installation for entrant in entrants if entrant.drains]
-    drains = Drains(draining, failed, largest_backlog=bench.jobs)
+    drains = Drains(bench, draining)
     with running([entrant.installation for entrant in entrants]):
         servers = [pid for entrant in entrants for pid in entrant.installation.servers]
         for number in bench.each_run(*servers):
@@ -90,11 +90,10 @@ def compare(
         for entrant in entrants:
             if not entrant.drains:
                 entrant.installation.kill_worker()
-        drains.warm_up()
-        for figures in runs:
-            figures |= drains.run("_drain")
+        for figures, drain_figures in zip(runs, drains.measure("_drain"), strict=False):
+            figures |= drain_figures
         checks = drains.faults()
-    settings |= {"runs": bench.runs, **drains.describe(), **machine.describe()}
+    settings |= {"runs": bench.runs, "drains": drains.describe(), **machine.describe()}
     settings |= {"others_used": bench.noise, "versions": versions, "postgres": POSTGRES}
     return Report(
         bench=bench.name,

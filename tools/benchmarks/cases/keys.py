@@ -58,24 +58,20 @@ def run(bench: Bench) -> Report:
         raise SystemExit(f"Unknown part of `keys`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
     peers, versions = installed_peers([peer for peer in (*PEERS, PGQUEUER) if peer.name in SUPPORTED])
     runs: list[dict[str, float]] = [{} for _ in range(bench.runs)]
-    turns: dict[str, object] = {}
+    settings_by_part: dict[str, object] = {}
     checks: Counter[str] = Counter()
     for part in parts:
         installations = list(choose(part, [PGBUS, *peers]))
-        drains = Drains(installations, bench.failed, turn_seconds=bench.seconds, largest_backlog=bench.jobs)
-        part_bench = replace(bench, name=f"{bench.name} {part}", noise=[])  # `--calm` counts each part's runs apart.
+        drains = Drains(replace(bench, name=f"{bench.name} {part}"), installations, bench.seconds)
         with running(installations):
-            drains.warm_up()
-            servers = [pid for one in installations for pid in one.servers]
-            part_runs = part_bench.in_calm([drains.run() for _ in part_bench.each_run(*servers)])
+            part_runs = drains.measure()
             checks.update(drains.faults())
-        for figures, part_figures in zip(runs, part_runs, strict=False):
+        for figures, part_figures in zip(runs, part_runs, strict=False):  # `--calm` can leave fewer runs, or more.
             figures |= part_figures
-        bench.noise.extend(part_bench.noise)
-        turns[part] = drains.describe()
+        settings_by_part[part] = drains.describe()
     return Report(
         bench=bench.name,
-        settings=bench.settings(parts=parts, turns=turns) | {"versions": versions, "postgres": POSTGRES},
+        settings=bench.settings(parts=parts, drains=settings_by_part) | {"versions": versions, "postgres": POSTGRES},
         runs=runs,
         ratios={
             f"{part}_vs_{peer.name}": median_ratio(runs, f"pgbus_{part}", f"{peer.name}_{part}")

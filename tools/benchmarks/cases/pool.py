@@ -38,7 +38,7 @@ JOBS_PER_COMPUTATION: Final = 90
 
 
 def run(bench: Bench) -> Report:
-    seconds, jobs = bench.seconds or SECONDS, bench.jobs or JOBS
+    seconds, jobs = bench.seconds or 2 * SECONDS, bench.jobs or JOBS
     peers, versions = installed_peers()
     queues = [
         replace(peer, name="redis", worker=f"{PROJECT}.celery_worker -c {CHILDREN}")
@@ -52,20 +52,19 @@ def run(bench: Bench) -> Report:
     late_systems = [
         Installation(f"{queue.name}_late", replace(queue, celery_acks_late=True), CONN_MAX_AGE) for queue in queues
     ]
-    drains = Drains([*systems, *late_systems], bench.failed, largest_backlog=jobs)
+    drains = Drains(bench, [*systems, *late_systems])
     runs: list[dict[str, Any]] = []
     with running([*systems, *late_systems]):
         for number in bench.each_run(*(pid for one in (*systems, *late_systems) for pid in one.servers)):
             runs.append({})
-            for one in systems:
+            for one in reversed(systems) if number % 2 else systems:
                 figures = one.compute(max(CHILDREN, jobs // JOBS_PER_COMPUTATION))
                 trickle = one.trickle(SLOW, seconds, min(WARM_UP_SECONDS, seconds), number)
                 figures |= {f"{SLOW}_{name}": value for name, value in trickle.items()}
                 runs[-1] |= {f"{one.name}_{name}": rounded(value) for name, value in figures.items()}
         runs = bench.in_calm(runs)
-        drains.warm_up()
-        for figures in runs:
-            figures |= drains.run("_drain")
+        for figures, drain_figures in zip(runs, drains.measure("_drain"), strict=False):
+            figures |= drain_figures
         time.sleep(ACKNOWLEDGE_SECONDS)
         for one in (*systems, *late_systems):  # Other workers would share the pages of the one that is weighed.
             one.kill_worker()
@@ -73,7 +72,7 @@ def run(bench: Bench) -> Report:
             weight = one.weigh(children, jobs // 3)
             figures.update({f"{one.name}_{prefix}{name}": rounded(value) for name, value in weight.items()})
         checks = drains.faults()
-    settings = bench.settings(seconds=seconds, jobs=jobs, **drains.describe())
+    settings = bench.settings(seconds=seconds, jobs=jobs, drains=drains.describe())
     return Report(
         bench=bench.name,
         settings=settings | {"celery": versions["celery"], "postgres": POSTGRES},

@@ -15,8 +15,10 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from typing import Final
 
+from tools.benchmarks.bench import Bench
 from tools.benchmarks.everyday.installation import Installation, Turn, recording_failure
 from tools.benchmarks.figures import rounded
 
@@ -30,41 +32,19 @@ PAUSE_SECONDS: Final = 0.03  # after a turn, while its worker stores the last ou
 
 
 class Drains:
-    """The drains of installations whose workers are running. A peer that fails is added to `failed`, and left out."""
+    """The drains of installations whose workers are running. A peer that fails is left out, and noted in `bench.failed`."""
 
-    def __init__(
-        self,
-        installations: Sequence[Installation],
-        failed: dict[str, str],
-        *,
-        turn_seconds: float | None = None,
-        largest_backlog: int | None = None,
-    ) -> None:
+    def __init__(self, bench: Bench, installations: Sequence[Installation], turn_seconds: float | None = None) -> None:
+        self._bench = replace(bench, noise=[])  # The benchmark may have runs of its own, which `--calm` counts apart.
         self._installations = installations
-        self._failed = failed
         self._turn_seconds = turn_seconds or TURN_SECONDS
-        self._largest_backlog = largest_backlog or LARGEST_BACKLOG
         self._backlogs = {one.name: self._within_limits(FIRST_BACKLOG) for one in installations}
 
-    def warm_up(self) -> None:
-        """Run some rounds that do not count, and size each system's backlog by its rate in them."""
-        for _ in range(WARM_UP_ROUNDS):
-            for name, turn in self._run_round(vacuum=True).items():
-                self._backlogs[name] = self._within_limits(round(turn.rate * self._turn_seconds))
-
-    def run(self, suffix: str = "") -> dict[str, float]:
-        """Return one run's figures: each system's jobs a second as its name and `suffix`, and NAME_flush_ms."""
-        flushes_before = {one.name: one.flushes() for one in self._working()}
-        rounds = [self._run_round(vacuum=number == 0, reverse=number % 2 == 1) for number in range(ROUNDS)]
-        figures: dict[str, float] = {}
-        for one in self._working():
-            turns = [turns_by_name[one.name] for turns_by_name in rounds]
-            total = Turn(jobs=sum(turn.jobs for turn in turns), seconds=sum(turn.seconds for turn in turns))
-            figures[one.name + suffix] = rounded(total.rate, 1)
-            before, after = flushes_before[one.name], one.flushes()
-            if count := after.number - before.number:  # In a very short run, no session may have reported yet.
-                figures[f"{one.name}_flush_ms"] = rounded((after.milliseconds - before.milliseconds) / count)
-        return figures
+    def measure(self, suffix: str = "") -> list[dict[str, float]]:
+        """Return the figures of each run: each system's jobs a second under its name and `suffix`, and NAME_flush_ms."""
+        self._warm_up()
+        servers = [pid for one in self._installations for pid in one.servers]
+        return self._bench.in_calm([self._run(suffix) for _ in self._bench.each_run(*servers)])
 
     def faults(self) -> Counter[str]:
         """Count the jobs of all systems that were lost, ran twice or exceeded their limit."""
@@ -75,11 +55,33 @@ class Drains:
 
     def describe(self) -> dict[str, object]:
         """Return the settings that belong in the report."""
-        return {"rounds": ROUNDS, "turn_seconds": self._turn_seconds, "backlogs": self._backlogs}
+        return {
+            "rounds": ROUNDS,
+            "turn_seconds": self._turn_seconds,
+            "backlogs": self._backlogs,
+            "others_used": self._bench.noise,
+        }
+
+    def _warm_up(self) -> None:
+        """Run some rounds that do not count, and size each system's backlog by its rate in them."""
+        for _ in range(WARM_UP_ROUNDS):
+            for name, turn in self._run_round(vacuum=True).items():
+                self._backlogs[name] = self._within_limits(round(turn.jobs / turn.seconds * self._turn_seconds))
+
+    def _run(self, suffix: str) -> dict[str, float]:
+        rounds = [self._run_round(vacuum=number == 0, reverse=number % 2 == 1) for number in range(ROUNDS)]
+        figures: dict[str, float] = {}
+        for one in self._working():
+            turns = [turns_by_name[one.name] for turns_by_name in rounds]
+            rate = sum(turn.jobs for turn in turns) / sum(turn.seconds for turn in turns)
+            figures[one.name + suffix] = rounded(rate, 1)
+            if flushes := sum(turn.flushes for turn in turns):  # Refused duplicates, for example, write nothing.
+                figures[f"{one.name}_flush_ms"] = rounded(1000 * sum(turn.flush_seconds for turn in turns) / flushes)
+        return figures
 
     def _run_round(self, *, vacuum: bool, reverse: bool = False) -> dict[str, Turn]:
         def hold_backlog(one: Installation) -> None:
-            with recording_failure(one, self._failed):
+            with recording_failure(one, self._bench.failed):
                 one.hold_backlog(self._backlogs[one.name])
                 if vacuum:
                     one.vacuum()
@@ -88,13 +90,13 @@ class Drains:
             list(threads.map(hold_backlog, self._working()))
         turns = {}
         for one in reversed(self._working()) if reverse else self._working():
-            with recording_failure(one, self._failed):
+            with recording_failure(one, self._bench.failed):
                 turns[one.name] = one.take_turn()
             time.sleep(PAUSE_SECONDS)
         return turns
 
     def _working(self) -> list[Installation]:
-        return [one for one in self._installations if one.name not in self._failed]
+        return [one for one in self._installations if one.name not in self._bench.failed]
 
     def _within_limits(self, backlog: int) -> int:
-        return max(SMALLEST_BACKLOG, min(backlog, self._largest_backlog))
+        return max(SMALLEST_BACKLOG, min(backlog, self._bench.jobs or LARGEST_BACKLOG))

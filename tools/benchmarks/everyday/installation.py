@@ -56,28 +56,18 @@ OPEN_TRANSACTIONS: Final = f"""
     SELECT count(*) FROM pg_stat_activity
     WHERE datname = '{DATABASE}' AND backend_type = 'client backend' AND xact_start IS NOT NULL
 """
-FLUSHES: Final = "SELECT sum(fsyncs), sum(fsync_time) FROM pg_stat_io WHERE object = 'wal'"
-FLUSHES_BEFORE_18: Final = "SELECT wal_sync, wal_sync_time FROM pg_stat_wal"
+FLUSHES: Final = "SELECT sum(fsyncs)::bigint, sum(fsync_time) / 1000 FROM pg_stat_io WHERE object = 'wal'"
+FLUSHES_BEFORE_18: Final = "SELECT wal_sync, wal_sync_time / 1000 FROM pg_stat_wal"
 
 
 @dataclass(frozen=True)
 class Turn:
-    """The measured part of a drain."""
+    """One drain of a backlog, and the flushes of the write-ahead log that PostgreSQL reported meanwhile."""
 
     jobs: int
     seconds: float
-
-    @property
-    def rate(self) -> float:
-        return self.jobs / self.seconds
-
-
-@dataclass(frozen=True)
-class Flushes:
-    """How often a cluster has flushed its write-ahead log, and how long that took in all."""
-
-    number: int
-    milliseconds: float
+    flushes: int = 0
+    flush_seconds: float = 0
 
 
 @dataclass(frozen=True)
@@ -151,7 +141,7 @@ class Installation:
 
     def kill_worker(self) -> None:
         if self._worker is not None:
-            self._signal_worker(signal.SIGKILL)
+            _send_signal(self._worker_pids(), signal.SIGKILL)
             self._worker.wait()
             self._worker = None
 
@@ -184,30 +174,35 @@ class Installation:
     def hold_backlog(self, jobs: int) -> None:
         """Send jobs while the idle worker is suspended. They wait for `take_turn()`."""
         self._wait(self._suspend_outside_transactions, pause=0.02)
+        poll_due_at = time.monotonic() + self.queue.poll_seconds
         with self._without_latency():
             self._request(backlog=jobs)
             self._await_producer()
         self._sent += jobs
+        # A worker that polls would otherwise begin its turn with the rest of a sleep, which a real backlog meets only once.
+        time.sleep(max(0, poll_due_at - time.monotonic()))
 
     def take_turn(self) -> Turn:
-        """Let the worker drain the backlog. Leave out its first tenth, in which the worker wakes and fills its threads."""
+        """Resume the worker, and time it until the last job of its backlog starts."""
         last_row = self._value("SELECT max(id) FROM everyday_row")
-        missing_rows = self._sent - self._rows()
         new_rows = f"FROM everyday_row WHERE id > {last_row}"  # Counting all rows would take CPU time from the worker.
-        self._signal_worker(signal.SIGCONT)
+        missing_rows = self._sent - self._rows()
+        flushes_before, flush_seconds_before = self._flushes()
+        pids = self._worker_pids()
+        # The clock starts before the first claim, because one claim can fetch much of a short backlog.
+        began = time.time()
+        _send_signal(pids, signal.SIGCONT)
         self._wait(lambda: self._value(f"SELECT count(*) {new_rows}") + self._overruns() >= missing_rows)
-        starts = self._value(f"SELECT array_agg(at ORDER BY at) {new_rows}")
-        measured = starts[len(starts) // 10 :]
-        return Turn(jobs=len(measured) - 1, seconds=measured[-1] - measured[0])
+        flushes, flush_seconds = self._flushes()
+        return Turn(
+            jobs=self._value(f"SELECT count(*) {new_rows}") - 1,  # The last job runs after the clock has stopped.
+            seconds=self._value(f"SELECT max(at) {new_rows}") - began,
+            flushes=flushes - flushes_before,
+            flush_seconds=flush_seconds - flush_seconds_before,
+        )
 
     def vacuum(self) -> None:
         self._database.execute("VACUUM ANALYZE")
-
-    def flushes(self) -> Flushes:
-        """Return the flushes since the cluster's start. A session reports them up to ten seconds late."""
-        query = FLUSHES if self._admin.info.server_version >= 180000 else FLUSHES_BEFORE_18
-        number, milliseconds = self._admin.execute(query).fetchall()[0]
-        return Flushes(int(number), milliseconds)
 
     def compute(self, jobs: int) -> dict[str, float]:
         """Keep the running worker busy with CPU-bound Celery tasks. Return their rate and its connections."""
@@ -270,17 +265,21 @@ class Installation:
 
     def _suspend_outside_transactions(self) -> bool:
         """Suspend the worker, unless it is inside a transaction, whose locks could block the producer."""
-        self._signal_worker(signal.SIGSTOP)
+        pids = self._worker_pids()
+        _send_signal(pids, signal.SIGSTOP)
         if self._admin.execute(OPEN_TRANSACTIONS).fetchall()[0][0]:
-            self._signal_worker(signal.SIGCONT)
+            _send_signal(pids, signal.SIGCONT)
             return False
         return True
 
-    def _signal_worker(self, number: signal.Signals) -> None:
+    def _worker_pids(self) -> set[int]:
         assert self._worker is not None
-        for pid in machine.family(self._worker.pid):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+        return machine.family(self._worker.pid)
+
+    def _flushes(self) -> tuple[int, float]:
+        """Return how often the cluster has flushed its write-ahead log, and how many seconds that took in all."""
+        query = FLUSHES if self._admin.info.server_version >= 180000 else FLUSHES_BEFORE_18
+        return self._admin.execute(query).fetchall()[0]
 
     def _run_one_job(self) -> None:
         self._request(times=[0])
@@ -345,6 +344,12 @@ class Installation:
         server -= {self._admin.info.backend_pid, self._database.info.backend_pid}
         totals = time.time(), cpu.tree_seconds(worker), cpu.tree_seconds(server)
         return Reading(*totals, transactions, sessions)
+
+
+def _send_signal(pids: set[int], number: signal.Signals) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def _per_job(before: Reading, after: Reading, waits: list[float]) -> dict[str, float]:

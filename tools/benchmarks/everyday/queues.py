@@ -39,6 +39,7 @@ class Queue:
     backend: dict[str, Any] | None = None
     kind: str = "task"  # one of KINDS, or the name of a library that does not use django.tasks
     rules: Rules = Rules()
+    poll_seconds: float = 0  # how long an idle worker sleeps, if a new job does not wake it
     broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     celery_pool: str = "prefork"
     celery_imports: tuple[str, ...] = ()
@@ -80,6 +81,7 @@ PEERS: Final = (
         apps=("django_ox",),
         backend={"BACKEND": "django_ox.backend.OxBackend"},
         worker="django ox_worker --concurrency 10",
+        poll_seconds=1,
     ),
     Queue(
         name="djqueue",
@@ -87,6 +89,7 @@ PEERS: Final = (
         apps=("dj_queue",),
         backend={"BACKEND": "dj_queue.backend.DjQueueBackend", "OPTIONS": {"workers": [{"threads": 10}]}},
         worker="django dj_queue",
+        poll_seconds=0.1,
     ),
     Queue(
         name="djtasksdb",
@@ -94,6 +97,7 @@ PEERS: Final = (
         apps=("django_tasks_db",),
         backend={"BACKEND": "django_tasks_db.DatabaseBackend"},
         worker="django db_worker --no-startup-delay",
+        poll_seconds=1,
     ),
     Queue(
         name="procrastinate",
