@@ -32,7 +32,7 @@ def pool(outcomes):
     async def run(prepared):
         outcomes.append(await executor.arun(prepared))
 
-    pool = CoroutinePool(run, "test")
+    pool = CoroutinePool(run, "test", on_error=lambda prepared, error: outcomes.append(error))
     pool.executor = executor
     yield pool
     until(lambda: not asyncio.all_tasks(pool._loop))  # A run cleans up after it has reported its outcome.
