@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import ast
+import asyncio
+import contextvars
 import re
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
 from django_pgbus.conf import PATCH_GROUPS, problems
-from django_pgbus.execution import threads
+from django_pgbus.execution import awaiting, threads
 from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES
+from django_pgbus.queues.message import current_job
 from tests.architecture import foreign
+from tests.support.factories import DeliveryFactory
+from tests.support.waiting import until
 
 LISTED = [line for line in Path(__file__).with_name("foreign_names.txt").read_text().splitlines() if line[0] != "#"]
 HOOKED = [line for line in Path(__file__).with_name("foreign_hooks.txt").read_text().splitlines() if line[0] != "#"]
@@ -167,3 +173,50 @@ def test_a_thread_that_no_patch_tracks_counts_only_if_it_started_during_the_job(
     finally:
         finish.set()
         threads.job_ended(job)
+
+
+@pytest.mark.parametrize("way", ["thread", "executor"])
+def test_a_job_has_threads_until_their_work_is_finished(way):
+    """A workflow's replay waits for a step that such a thread may still call. An executor's idle thread can call none."""
+    threads.install()
+    job, finish = DeliveryFactory(), threading.Event()
+    threads.job_began(job)
+    reset_token = current_job.set(job)
+    with ThreadPoolExecutor(1) as executor:
+        try:
+            if way == "thread":
+                work = threading.Thread(target=finish.wait)
+                work.start()
+            else:
+                work = executor.submit(finish.wait)
+            assert threads.has_threads(job)
+            finish.set()
+            until(lambda: not threads.has_threads(job))
+        finally:
+            finish.set()
+            current_job.reset(reset_token)
+            threads.job_ended(job)
+
+
+@pytest.mark.parametrize("has_factory", [False, True])
+def test_subtasks_are_traced_to_their_job_and_the_projects_task_factory_still_creates_them(has_factory):
+    """Python 3.11 hides a task's context, so the package sets a task factory of its own there."""
+
+    class ProjectTask(asyncio.Task):
+        pass
+
+    async def job():
+        return asyncio.current_task(), [
+            asyncio.create_task(asyncio.sleep(0)),
+            asyncio.create_task(asyncio.sleep(0), context=contextvars.copy_context()),
+            asyncio.create_task(asyncio.sleep(0), context=contextvars.Context()),
+        ]
+
+    async def run_two_jobs():
+        if has_factory:
+            asyncio.get_running_loop().set_task_factory(lambda loop, coro, **kw: ProjectTask(coro, loop=loop, **kw))
+        return await asyncio.gather(*(awaiting.await_with_steps(DeliveryFactory(), job()) for _ in range(2)))
+
+    for main, subtasks in asyncio.run(run_two_jobs()):
+        assert [awaiting.main_task_of(subtask) for subtask in subtasks] == [main, main, None]
+        assert {type(subtask) for subtask in subtasks} == {ProjectTask if has_factory else asyncio.Task}
