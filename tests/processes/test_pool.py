@@ -175,6 +175,20 @@ def test_a_workflow_with_steps_in_threads_retries_waits_and_goes_on(runworker):
     assert runs("flow", "step") == 2
 
 
+@pytest.mark.needs_session("the test counts the sessions of jobs")
+@pytest.mark.parametrize("count", [1, 2], ids=["serial", "siblings"])
+def test_idle_children_and_threads_give_up_their_connections_at_a_connection_limit(runworker, count):
+    persistent = {"CONN_MAX_AGE": None, "OPTIONS": {"pool": False}}
+    runworker(POOL, f"--queues=default: {count}; other: 2", database_more=persistent).ready()
+    child = result(pool_tasks.waits.enqueue("child"))
+    finished(pool_tasks.waits_in_thread.enqueue("thread"))
+    until(lambda: job_sessions() == 2)
+
+    finished(pool_tasks.meets_connection_limit.enqueue())
+    until(lambda: not alive(child) and job_sessions() == 0)
+    assert result(pool_tasks.waits.enqueue("later")) != child
+
+
 def test_a_lost_template_or_idle_child_costs_no_job(runworker, holding):
     worker = runworker(POOL, "--threads=2")
     [process] = worker.ready()

@@ -244,6 +244,20 @@ class TestIdleConsumerGroup:
             assert shortage() is None
 
 
+@pytest.mark.parametrize(
+    ("pool", "expected"),
+    [({"min_size": 0, "max_size": 1}, {Shortage.POOL_LIMIT}), ({"min_size": 0, "max_size": 10}, set()), (False, set())],
+    ids=["full pool", "pool with room", "direct"],
+)
+def test_a_slow_connection_is_a_shortage_only_if_the_pool_is_full(pool, expected, configure, monkeypatch):  # noqa: F811
+    monkeypatch.setattr(shortages, "SLOW_POOL_SECONDS", -1.0)  # Every connection counts as slow.
+    configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": pool})
+    announced = set()
+    with shortages.listening(lambda cause, is_first: announced.add(cause)), a_worker(threads=1):
+        assert_first_attempt_succeeds(int(plain.enqueue().id))
+    assert (announced, len(calls)) == (expected, 1)
+
+
 @pytest.mark.usefixtures("role")
 def test_a_job_waits_until_the_database_is_writable_again(configure):  # noqa: F811
     configure(CONN_MAX_AGE=None)

@@ -18,6 +18,7 @@ from django.db import connection, transaction
 
 from django_pgbus import is_cancelled, limits_rate, report_progress, task, workflows
 from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.execution import shortages
 from django_pgbus.queues.message import current_job
 from tests.processes.support.tasks import at_once, record, sleep
 
@@ -172,3 +173,9 @@ def uses_connections():
     thread.start()
     thread.join()
     return size
+
+
+@task(queue_name="other")
+async def meets_connection_limit():
+    """Tell the worker process what a refused connection would. No limit applies to the superuser of the tests."""
+    shortages.announce(shortages.Shortage.SERVER_LIMIT, is_first=True)
