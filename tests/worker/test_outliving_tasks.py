@@ -14,7 +14,8 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connection
 
 from django_pgbus import signals, task
-from django_pgbus.execution import thread_calls, timeouts
+from django_pgbus.execution import scope, thread_calls, timeouts
+from django_pgbus.isolation import interception
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
@@ -375,3 +376,39 @@ def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool
     with ThreadPoolExecutor(1) as group_thread:
         group_thread.submit(pool.event_loop.call_attached, async_to_sync(handler)).result(TIMEOUT_SECONDS)
     assert asyncio.run_coroutine_threadsafe(result(), pool.event_loop.start()).result(TIMEOUT_SECONDS) == "written"
+
+
+@COMMITTED
+def test_a_task_that_outlives_a_stream_handler_can_query_although_the_run_cannot(pool):  # noqa: F811
+    """The task may be a shared client's, and its calls run in the same thread as those of the handler."""
+    interception.install()
+    job = a_job()
+    job.lease = LONG_SECONDS
+
+    def refuse():
+        raise PermissionError
+
+    def ask():
+        try:
+            client.received.append(query(1))
+        except PermissionError:
+            client.received.append("refused")
+
+    async def read():
+        await sync_to_async(ask)()  # The handler is still running when this call is made.
+        await sync_to_async(ask)()
+
+    async def handler():
+        async with thread_calls.with_its_calls(job, None):
+            client.reader = asyncio.create_task(read())
+            await asyncio.sleep(0)
+
+    def run_guarded():
+        scope.thread_state.runs_jobs = True
+        scope.thread_state.query_guard = refuse
+        pool.event_loop.call_attached(async_to_sync(handler))
+        ask()
+
+    with ThreadPoolExecutor(1) as group_thread:
+        group_thread.submit(run_guarded).result(TIMEOUT_SECONDS)
+    assert client.received == ["refused", 1, "refused"]
