@@ -25,6 +25,15 @@ def work():
     print("Running {version}")
     time.sleep({seconds})
 """
+WATCHING_TASKS = """
+import scripts.tool
+from django.dispatch import receiver
+from django.utils.autoreload import file_changed
+
+@receiver(file_changed)
+def note(file_path, **kwargs):
+    print("Django noticed", file_path.name, flush=True)
+"""
 TYPO = "def unfinished(:\n"
 
 
@@ -83,6 +92,37 @@ def test_no_worker_outlives_a_killed_reloader(project):
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(reloader.pid, signal.SIGKILL)
+
+
+@pytest.mark.processes
+@pytest.mark.django_db(transaction=True)
+def test_djangos_autoreloader_restarts_only_for_files_that_the_first_process_does_not_watch(project):
+    project.configure()
+    project.write("app/tasks.py", WATCHING_TASKS)
+    project.write("scripts/tool.py", "")  # The first process does not watch a folder without `__init__.py`.
+    log = project.folder / "log"
+
+    def save_until_noticed(name):
+        """Django misses a change that comes before its first look at the file."""
+        file = project.folder / name
+        until(lambda: file.touch() or f"Django noticed {file.name}" in log.read_text(), pause=0.05)
+
+    with log.open("w") as output:
+        command = [sys.executable, "manage.py", "runworker", "--reload"]
+        options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
+        reloader = subprocess.Popen(command, cwd=project.folder, env=project.environment, **options)
+    try:
+        first = until(Worker.objects.first, seconds=60, pause=0.05)
+        reloader.send_signal(signal.SIGSTOP)  # Otherwise the first process would usually notice the change earlier.
+        save_until_noticed("app/tasks.py")
+        save_until_noticed("scripts/tool.py")  # Only a process that has survived the first change can notice this one.
+        until(lambda: not Worker.objects.exists(), pause=0.05)
+
+        reloader.send_signal(signal.SIGCONT)
+        until(Worker.objects.exclude(pk=first.pk).exists, seconds=60, pause=0.05)
+    finally:
+        os.killpg(reloader.pid, signal.SIGKILL)
+        reloader.wait()
 
 
 def test_reload_watches_packages_but_not_other_folders(project, monkeypatch):
