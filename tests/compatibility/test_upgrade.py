@@ -1,5 +1,7 @@
 from unittest.mock import ANY
 
+import pytest
+
 from django_pgbus.tasks.masking import MASK
 from tests.compatibility.database import configured_server, connect, released_database, run_program
 
@@ -466,8 +468,9 @@ def test_data_written_by_0_9_0_is_migrated_and_drained():
     assert outcomes["scenarios"] == SCENARIOS_0_9_0
 
 
-def test_data_written_by_0_10_0_is_migrated_and_drained():
-    outcomes = drained("0.10.0")
+@pytest.mark.parametrize("release", ["0.10.0", "0.10.1"])  # 0.10.1 stores nothing new.
+def test_data_written_by_0_10_is_migrated_and_drained(release):
+    outcomes = drained(release)
 
     assert_outcomes(
         outcomes,
