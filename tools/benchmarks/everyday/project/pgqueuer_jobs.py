@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
 from functools import cache
 from typing import Any, Final
 
@@ -29,8 +30,18 @@ async def install() -> None:
 
 
 @cache
+def _connection() -> psycopg.Connection[Any]:
+    return psycopg.connect(DSN, autocommit=True)
+
+
+@cache
 def _queries() -> Any:
-    return SyncQueries(SyncPsycopgDriver(psycopg.connect(DSN, autocommit=True)))
+    return SyncQueries(SyncPsycopgDriver(_connection()))
+
+
+def atomic() -> AbstractContextManager[object]:
+    """Return a transaction on the producer's connection, which is not Django's."""
+    return _connection().transaction()
 
 
 def send(sent: float) -> None:

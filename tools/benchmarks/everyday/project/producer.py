@@ -18,6 +18,8 @@ def main() -> None:
     from tools.benchmarks.everyday.project import jobs
 
     send = jobs.send
+    # A backlog is one transaction. With a commit for each job, the worker would begin its turn with as many notifications.
+    atomic = jobs.pgqueuer_jobs.atomic if jobs.KIND == "pgqueuer" else transaction.atomic
     call_command("migrate", run_syncdb=True, verbosity=0)
     if jobs.KIND == "pgqueuer":
         asyncio.run(jobs.pgqueuer_jobs.install())
@@ -31,7 +33,7 @@ def main() -> None:
             with contextlib.suppress(*jobs.DUPLICATE_ERRORS):
                 send(sent)
         if backlog := request.get("backlog"):
-            with transaction.atomic():
+            with atomic():
                 for _ in range(backlog):
                     send(time.time())
         for _ in range(request.get("computations", 0)):
