@@ -1,9 +1,10 @@
 """
 Copy results into the manual's record, and draw the manual's chart from that record.
 
-    python -m tools.benchmarks.publish [FILE]
+    python -m tools.benchmarks.publish [FILE [REPETITION]]
 
-FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. The chart needs matplotlib.
+FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. REPETITION is a second such
+file, whose benchmarks are stored as "NAME (repeated)". The chart needs matplotlib.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ PANELS: Final = {
         "pgqueuer": "PgQueuer",
         "celery": "Celery with Redis",
         "djqueue": "dj-queue",
-        "procrastinate": "Procrastinate",
         "ox": "django-ox",
+        "procrastinate": "Procrastinate",
         "djtasksdb": "django-tasks-db",
     },
     "pool": {
@@ -78,18 +79,25 @@ def draw(benchmarks: dict[str, Any], path: Path) -> None:
         chart.savefig(path, metadata={"Date": None})
 
 
+def read_results(file: Path | None) -> dict[str, Any]:
+    """Return the benchmarks of a file in the form of the manual's record. Exit if it has none, or a fault."""
+    results = Record.read(file) if file else Record()
+    if file and not results.parts:
+        sys.exit(f"Expected results in {file}, found none. Write them with `run.py --json FILE`.")
+    if results.faults:
+        sys.exit(f"Expected results without faults, found: {'; '.join(results.faults)}. Run those again.")
+    return {name: summarize(part) for name, part in results.parts.items()}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("file", nargs="?", type=Path)
-    file = parser.parse_args().file
-    results = Record.read(file) if file else Record()
-    if file and not results.parts:
-        parser.error(f"Expected results in {file}, found none. Write them with `run.py --json FILE`.")
-    if results.faults:
-        parser.error(f"Expected results without faults, found: {'; '.join(results.faults)}. Run those again.")
+    parser.add_argument("repetition", nargs="?", type=Path)
+    arguments = parser.parse_args()
     record = FOLDER / "record.json"
     benchmarks = json.loads(record.read_text(encoding="utf-8"))["benchmarks"]
-    benchmarks |= {name: summarize(part) for name, part in results.parts.items()}
+    benchmarks |= read_results(arguments.file)
+    benchmarks |= {f"{name} (repeated)": part for name, part in read_results(arguments.repetition).items()}
     draw(benchmarks, FOLDER / "drain.svg")
     record.write_text(as_text(benchmarks), encoding="utf-8")
 

@@ -39,6 +39,8 @@ PARTS: Final = {
     "unique_limit_4": Rules(unique=True, limit=4),
     "event": Rules(unique=True),
 }
+# A transaction promotes the jobs of at most 1,000 keys. With more, a turn of `key_per_job` would time the wait for a sweep.
+LARGEST_BACKLOG: Final = 1000
 SUPPORTED: Final = {
     "pgbus": tuple(PARTS),
     "procrastinate": ("unique", "duplicate", "limit_1", "key_per_job"),
@@ -62,7 +64,8 @@ def run(bench: Bench) -> Report:
     checks: Counter[str] = Counter()
     for part in parts:
         installations = list(choose(part, [PGBUS, *peers]))
-        drains = Drains(replace(bench, name=f"{bench.name} {part}"), installations, bench.seconds)
+        part_bench = replace(bench, name=f"{bench.name} {part}", jobs=bench.jobs or LARGEST_BACKLOG)
+        drains = Drains(part_bench, installations, bench.seconds)
         with running(installations):
             part_runs = drains.measure()
             checks.update(drains.faults())
