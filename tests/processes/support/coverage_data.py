@@ -10,9 +10,8 @@ from __future__ import annotations
 import os
 import signal
 
-IS_MEASURED = (
-    "COVERAGE_PROCESS_CONFIG" in os.environ
-)  # coverage.py passes its settings to subprocesses in this variable.
+# coverage.py passes its settings to subprocesses in this variable.
+IS_MEASURED = "COVERAGE_PROCESS_CONFIG" in os.environ
 EXIT_SIGNAL = signal.SIGPROF  # Neither the package nor a test uses it.
 EXIT_SECONDS = 3  # A process that its test has suspended or blocked never handles the signal.
 
