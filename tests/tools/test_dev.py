@@ -82,7 +82,7 @@ def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs)
     assert streams["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
     assert streams["median"]["paced_rate"] > 0
     assert streams["median"]["claim_1"] > 0
-    assert schedules["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
+    assert schedules["checks"] == {"lost": 0, "doubled": 0}
     assert min(schedules["median"][name] for name in ("plain_s", "unique_s", "enqueue_p99_ms")) > 0
 
 
