@@ -163,7 +163,8 @@ class Session:
         return bool(_execute(BLOCKED, [POOLED, self.name, self._pid])[0][0])
 
     def close(self) -> None:
-        """Close the connection and stop the thread."""
+        """Roll back an open transaction, close the connection and stop the thread."""
+        self.do(_roll_back_if_open)
         if self.spares:
             self.do(self.spares.keep)
         self.do(close_connections)
@@ -209,6 +210,13 @@ def close_connections() -> None:
     if connection.connection is not None:
         connection.connection.close()  # Do not return a connection with changed settings to a pool.
     connections.close_all()
+
+
+def _roll_back_if_open() -> None:
+    # Closing a connection does not wait for the server, so the test's next query could still find the transaction open.
+    if connection.connection is not None:
+        with suppress(psycopg.Error):  # The test may have broken the connection.
+            connection.connection.rollback()
 
 
 def _backend_pid() -> int:
