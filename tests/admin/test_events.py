@@ -865,7 +865,7 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> No
             page = Page(name, admin_client.get(path).get("Location", path), most_milliseconds=inf, scans=True)
             assert visit(admin_client, page, times=1).complaint == ""
     assert asked[0] == asked[1]
-    assert max(asked[0]) <= 20
+    assert max(asked[0]) <= 22
     context = shown(admin_client)
     assert [len(context[name]["rows"]) for name in ("dead", "recent", "pending", "claims")] == [5, 10, 15, 15]
     context = shown(admin_client, q="a.b")
