@@ -15,7 +15,7 @@ from django.db import connection
 
 from django_pgbus import GiveUp, Snooze, current_job, is_cancelled, workflows
 
-ADDRESS = "PGBUS_TEST_ORDERS"  # the variable that holds the port of the test's loopback socket
+ADDRESS = "PGBUS_TEST_JOB_PORT"  # the variable that holds the port of the test's loopback socket
 
 
 class Run(NamedTuple):
