@@ -26,9 +26,16 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E023  Celery's result backend cannot be loaded
     E024  the Celery broker URL names another database
     E025  `runworker` refuses a setting
+    E026  a recurring task uses another backend
+    E027  workers cannot import a recurring task
+    E028  a Celery task takes a lock that a rollback keeps
     E030  ordered and unordered tasks share a concurrency key
+    E032  a prefix in Celery's transport options has no effect
+    E038  a rule decorator is on a function that is not a task
     E040  workers cannot fire an entry of Celery's `beat_schedule`
     E041  CELERY_BEAT is combined with another beat scheduler
+    E042  two functions in a module have a handler's name
+    E043  a number of seconds was probably meant as days
     W001  Channels overrides `runworker`
     W002  USE_TZ is off
     W003  transactional tasks do not cover models in other databases
@@ -40,8 +47,6 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W009  AUTOCOMMIT is off
     W010  unapplied migrations
     W011  models in other databases do not share a transaction with pgbus
-    W012  a recurring task uses another backend
-    W013  workers cannot import a recurring task
     W014  SCHEDULABLE_TASKS or ENQUEUEABLE_TASKS lists an unknown task
     W015  tasks that share a rate key have different limits
     W016  a transactional task uses workflow steps
@@ -56,21 +61,16 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W025  a tenant's schema has its own pgbus tables
     W026  an app's `tasks` or `schedules` module cannot be imported
     W027  a second Celery app uses another broker
-    W028  a Celery task takes a lock that a rollback keeps
     W029  Celery priorities run in the opposite order to Redis
     W030  the code uses an unsupported Celery control command
     W031  Celery tasks are sent that the workers do not have
-    W032  a prefix in Celery's transport options has no effect
     W033  pgbus models hide other models in `manage.py shell` or `shell_plus`
     W035  Celery's worker has its own settings module
     W036  code reads Celery's broker directly
     W037  Django no longer uses psycopg2
-    W038  a rule decorator is on a function that is not a task
-    W039  a key function does not fit its task
+    W038  a concurrency limit is on an event handler
     W040  CELERY_BEAT is set while django-celery-beat is installed
     W041  celery-singleton keeps its locks at the broker's URL
-    W042  two functions in a module have a handler's name
-    W043  a number of seconds was probably meant as days
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
     I021  Flower is installed
@@ -246,14 +246,13 @@ def _task_modules() -> Iterator[CheckMessage]:
 
 
 def _imported() -> Iterator[CheckMessage]:
-    """Check the tasks that are imported so far. A worker logs these warnings later, once it has imported all its tasks."""
+    """Check the tasks that are imported so far. A worker logs the warnings later, once it has imported all its tasks."""
     if _lacks_tasks_api():
         return
     from django_pgbus.tasks.checks import check_imported
     from django_pgbus.tasks.lookup import is_worker
 
-    if not is_worker():
-        yield from check_imported()
+    yield from (message for message in check_imported() if message.is_serious() or not is_worker())
 
 
 def _uses_pgbus_backend() -> bool:
@@ -474,8 +473,7 @@ def _tenant_apps() -> Iterator[CheckMessage]:
     if pgbus_apps:
         yield Error(
             f"The tenants' apps include {', '.join(pgbus_apps)}. Workers would not find the jobs in a tenant's own tables.",
-            hint="List pgbus only in SHARED_APPS, and add django_pgbus.contrib.tenants.TenantMiddleware to "
-            "PGBUS['MIDDLEWARE'].",
+            hint="List pgbus only in SHARED_APPS.",
             id="pgbus.E022",
         )
 

@@ -28,6 +28,7 @@ EVENT_QUEUE = "@"  # as in "@default"
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 THREAD, PROCESS = POOLS = ("thread", "process")
+TENANT_MIDDLEWARE = "django_pgbus.contrib.tenants.TenantMiddleware"
 KEEP_LOG_CHOICES = ("failed", "always", "never")
 PATCH_GROUPS = ("threads", "processes", "logging")
 _CHOICES_BY_KIND = {"pool": POOLS, "start_method": ("fork", "spawn"), "keep_log": KEEP_LOG_CHOICES}
@@ -207,7 +208,7 @@ class Settings:
     MCP_PAYLOADS: bool = _setting(
         False,
         "Whether MCP clients can request arguments, results, tracebacks and payloads with `include_payload`. "
-        "Values declared as sensitive stay masked.",
+        "Sensitive values stay masked.",
         kind="flag",
     )
     SCHEDULABLE_TASKS: tuple[str, ...] = _setting(
@@ -222,8 +223,15 @@ class Settings:
     )
     MIDDLEWARE: tuple[str, ...] = _setting(
         (),
-        "Dotted paths of the middleware classes that wrap tasks and event handlers, outermost first.",
+        "Dotted paths of the middleware classes that wrap tasks and event handlers, outermost first. With "
+        "django-tenants, `TenantMiddleware` is put first, unless the list has it or a subclass.",
         kind="paths",
+    )
+    NOT_RENAMED: tuple[str, ...] = _setting(
+        (),
+        "The names of removed handlers, consumer groups and schedules that `migrate` must not take for renamed ones. A "
+        "final `*` matches any ending.",
+        kind="names",
     )
     CELERY_APP: str | None = _setting(
         None, "The Celery app whose tasks the workers run, as for `celery -A`. It needs `django_pgbus.contrib.celery`."
@@ -333,7 +341,22 @@ def _load(declared: object) -> Settings:
 
     fields_by_name = _fields_by_name()
     values = {name: _read(fields_by_name[name], value) for name, value in declared.items() if name in fields_by_name}
+    listed = values.get("MIDDLEWARE", ())
+    # Without this middleware, a tenant's job would change the rows that have its ids in the public schema.
+    if _has_django_tenants() and TENANT_MIDDLEWARE not in listed:
+        values["MIDDLEWARE"] = (TENANT_MIDDLEWARE, *listed)
     return Settings(**values)
+
+
+def _has_django_tenants() -> bool:
+    return any(app.partition(".")[0] == "django_tenants" for app in django_settings.INSTALLED_APPS)
+
+
+@cache
+def lists_tenant_middleware() -> bool:
+    """Return whether the project itself names `TenantMiddleware` in `PGBUS["MIDDLEWARE"]`."""
+    listed = (getattr(django_settings, "PGBUS", None) or {}).get("MIDDLEWARE") or ()
+    return TENANT_MIDDLEWARE in _read(_fields_by_name()["MIDDLEWARE"], listed)
 
 
 def _fields_by_name() -> dict[str, Field[Any]]:
@@ -361,6 +384,10 @@ def _read(setting: Field[Any], value: Any) -> Any:
             return _patch_groups(value)
         case "paths":
             return _paths(value)
+        case "names":
+            if not isinstance(value, (list, tuple)) or not all(isinstance(name, str) for name in value):
+                raise TypeError(f"must be a list of names, not {short_repr(value)}.")
+            return tuple(value)
         case "text":
             if not isinstance(value, str):
                 raise TypeError(f"must be a string, not {type(value).__name__}.")
@@ -420,7 +447,7 @@ def _patch_groups(value: Any) -> tuple[str, ...]:
 
 def _parse(text: str, kind: str) -> Any:
     """Parse a string as a boolean, list or number. Return the string unchanged if that is not possible."""
-    if kind in {"paths", "patch_groups"}:
+    if kind in {"paths", "names", "patch_groups"}:
         return text.replace(",", " ").split()
     if kind == "flag":
         return _FLAGS.get(text.strip().lower(), text)
@@ -477,6 +504,7 @@ def database_alias() -> str:
 def _clear_caches(*, setting: str, **kwargs: Any) -> None:
     if setting in {"PGBUS", "DATABASE_ROUTERS", "DATABASES"}:
         _cached.cache_clear()
+        lists_tenant_middleware.cache_clear()
         database.cache_clear()
         database_alias.cache_clear()
 

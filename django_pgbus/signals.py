@@ -8,6 +8,9 @@ sender.
 `by` names the user who acted. `traceback` is the stored traceback, and `exc_info` is the exception to pass to a logger or
 error tracker. Sensitive values are masked in both, but not in `exception`.
 
+PostgreSQL's errors can quote a row or a value. When a worker logs the error of one of its own statements, it keeps only
+the SQLSTATE and the primary message, and omits that too if it may quote a value. PostgreSQL's log has the rest.
+
 `delivery` is a `queues.message.Delivery`: one claim of a job by a worker. A receiver must not change it, and may read
 these fields. The others are internal.
 
@@ -258,7 +261,7 @@ queue_resumed = Signal()  # queue, by
 # --- Uniqueness, limits and batches ---------------------------------------------------------------------
 
 # A job was dropped because the job or batch with the id `holder` has its uniqueness key. `policy` is "discard" or "log".
-# If it is "keep_last", `holder` is the waiting job that has replaced the dropped one.
+# If it is "keep_last", `holder` is the newer job that has replaced the dropped one.
 job_not_unique = Signal()  # task, key, holder, policy
 
 # A job was dropped because a job of another task has its uniqueness key. Each process sends this once per pair of tasks.
@@ -281,11 +284,11 @@ jobs_promoted = Signal()  # count
 holders_presumed_dead = Signal()  # count
 
 # The jobs that wait for the concurrency or uniqueness key `key` could not be moved to their queues. The next
-# maintenance sweep tries again.
-promotion_failed = Signal()  # key, exception
+# maintenance sweep tries again. `name` is what operators see in place of a hashed or secret key, or else empty.
+promotion_failed = Signal()  # key, name, exception
 
 # A uniqueness key was taken from a job whose lease had expired. That job can no longer store a result.
-key_taken_over = Signal()  # key
+key_taken_over = Signal()  # key, name
 
 # A circuit breaker opened, and its first probe may start in `delay` seconds. Sent once, not for the probes that fail.
 # `reason` is the path of the exception's class.
@@ -324,8 +327,7 @@ event_failed = Signal()  # delivery, exception, delay, traceback, exc_info
 
 # An idempotent handler skipped an event that it has already handled or is handling. `reason` is "owned", "completed" or
 # "cached". `age` is the seconds since the handler claimed the event ("owned") or completed it ("completed"), or None.
-# `other_topic` is the topic of the event that used the id first, if it is known and differs, or else None.
-event_skipped = Signal()  # delivery, reason, age, other_topic
+event_skipped = Signal()  # delivery, reason, age
 
 # An idempotent handler's job was delayed, without counting an attempt, because an earlier run for the same event may
 # still be in progress.
@@ -401,8 +403,9 @@ range_taken_apart = Signal()  # stream, group, low, high, count
 # An entry failed and will be retried in `delay` seconds. `exception` is the path of the exception class.
 entry_failed = Signal()  # stream, group, position, exception, delay, traceback, exc_info
 
-# An entry became a dead letter. `exception` is the path of the exception class.
-entry_dead_lettered = Signal()  # stream, group, position, exception, traceback, exc_info
+# An entry became a dead letter. `exception` is the path of the exception class. With `halts_key`, the later entries of its
+# key wait for it.
+entry_dead_lettered = Signal()  # stream, group, position, halts_key, exception, traceback, exc_info
 
 # Dead-lettered entries will be tried again. Sent by the process that retried them.
 entries_redriven = Signal()  # count, by

@@ -47,6 +47,7 @@ ACCEPTS = {
     "keep_log": "`failed`, `always` or `never`",
     "pool": "`thread` or `process`",
     "paths": "list of dotted paths",
+    "names": "list of names",
     "sections": "dict of dicts",
 }
 
@@ -347,11 +348,14 @@ COLUMNS = {
     },
     "pgbus_delayed": {
         "due_at": "When the job moves to its queue.",
-        "debounce_key": "For a debounced job, a hash of its task and key. Calls with the same hash update this row.",
+        "debounce_key": "Only processes of 0.10.1 set it, to merge their debounced calls into this row.",
     },
     "pgbus_blocked_executions": {
         "due_at": "When a delayed job becomes eligible to run.",
         "suspect": "As in `pgbus_messages`.",
+    },
+    "pgbus_dead_letters": {
+        "superseded_by": "A newer job of its `debounce` or `keep_last` key that has gone ahead since it failed.",
     },
     "pgbus_archive": {
         "result": "The task's return value.",
@@ -392,6 +396,7 @@ COLUMNS = {
         "processed_at": "The last heartbeat of the claim's worker.",
         "leased_until": "When the claim expires. NULL once it is completed.",
         "completed_at": "When the handler succeeded.",
+        "topic": "The event's topic. NULL while the claim is pending, or if it was stored without one.",
     },
     "pgbus_event_counts": {
         "reason": "Why the deliveries were skipped: `owned`, `completed` or `cached`.",
@@ -516,6 +521,7 @@ COLUMNS = {
         "id": "Part of the name of the stream's table. It is never reused.",
         "partition_size": "The number of positions per partition. It never changes.",
         "retention": "How long to keep entries that every consumer group has handled. NULL keeps them forever.",
+        "retention_removed_at": "When `retention=` last left the code. A retention that is set later stays.",
         "drops_unhandled": "An operator has allowed retention to drop unhandled entries too.",
     },
     "pgbus_stream_groups": {
@@ -524,6 +530,9 @@ COLUMNS = {
         "routes": "Whether the group routes entries into queues.",
         "declared_at": "When `migrate` or a starting worker last declared the group. A locked row may be skipped.",
         "awaited_at": "Equal to `declared_at` while only `migrate` has declared the group.",
+        "dropped_entries": "How many entries retention has removed before the group handled them.",
+        "dropped_at": "When retention last removed such an entry.",
+        "dropped_below": "The partitions below this position are counted in `dropped_entries`.",
     },
     "pgbus_stream_cursors": {
         "claimed": "Entries up to this position are leased, failed or handled.",
@@ -609,42 +618,16 @@ TRIGGERS = [
         "Parks a job if the worker that claims it lacks a [required feature](../architecture/index.md#required-features).",
     ),
     (
-        "pgbus_check_pauses",
-        "pgbus_messages",
-        "BEFORE UPDATE OF worker",
-        "Parks the job of a paused key if the worker that claims it cannot read overrides.",
-    ),
-    (
         "pgbus_keep_ordered_slot",
         "pgbus_semaphore_slots",
         "BEFORE DELETE",
         "Keeps an ordered job's slot until the job has ended or waits for a slot again, and while it halts its key.",
     ),
     (
-        "pgbus_check_order",
-        "pgbus_blocked_executions",
-        "AFTER DELETE",
-        "Checks a promotion that has ignored a key's order. It raises an error if the job has overtaken an earlier "
-        "one, and otherwise marks its slot as `ordered`.",
-    ),
-    (
-        "pgbus_keep_halting_letter",
-        "pgbus_dead_letters",
-        "BEFORE DELETE",
-        "Keeps retention from deleting a dead letter that halts its key.",
-    ),
-    (
         "pgbus_end_concurrent_waits",
         "pgbus_workflow_waits",
         "AFTER DELETE OR UPDATE OF delivery",
         "Deletes the job's rows in `pgbus_concurrent_waits`.",
-    ),
-    (
-        "pgbus_redirect_wait",
-        "pgbus_workflow_messages",
-        "BEFORE UPDATE OF checked",
-        "Leaves a message unchecked if a concurrent wait has its key, and makes the next sweep wake that job. It skips "
-        "expired messages and those with a tenant.",
     ),
 ]
 

@@ -36,7 +36,6 @@ def no_declared_tasks(monkeypatch):
     monkeypatch.setattr(workflow_checks, "transactional_paths", task_checks.transactional_paths)
     monkeypatch.setattr(limit_checks, "limits", {})
     monkeypatch.setattr(limit_checks, "rates", {})
-    monkeypatch.setattr(task_checks, "task_modules", {})
     monkeypatch.setattr(unused_rules, "_unused", set())
 
 

@@ -26,7 +26,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # The tests of compatibility take the code of earlier releases from the history.
+          fetch-depth: 0 # The tests of compatibility take the code of the previous release from the history.
           persist-credentials: false
       - name: Let root use the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"

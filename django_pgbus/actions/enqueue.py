@@ -32,6 +32,7 @@ from django_pgbus.reporting import formatting
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.tasks.rules import merging_rule
 
 logger = logging.getLogger("django_pgbus")
 
@@ -124,25 +125,24 @@ class Enqueue(Action):
         """Enqueue the job. The log entry names the task and the job, but no argument."""
         task = data["task"]
         with masking_errors(f"enqueue {task.module_path}"), transaction.atomic(using=database()):
-            task_result, created = _enqueue(data, request.task_options)
+            task_result, is_announced = _enqueue(data, request.task_options)
+            created = is_announced or merging_rule(task) is not None  # Each debounced call is a job, announced or not.
             job = _stored_job(task_result)
             document = {"id": job.id, "task": job.task, "queue": job.queue, "state": job.state, "due_at": job.due_at}
             params = {**document, "time": formatting.timestamp(job.due_at)}
 
-            # A debounced call creates no job, but postpones the existing one and replaces its arguments.
-            changed = created or bool(getattr(task, "debounce", None))
-            if changed:
+            if created:
                 message = apps.get_model("pgbus", "Message")(id=job.id, task=job.task)
                 log(message, gettext("Enqueued %(task)s by hand.") % params)
 
         if not created:
-            text = _("No new job was created: job %(id)s has the same uniqueness or debounce key.")
+            text = _("No new job was created: job %(id)s has the same uniqueness key.")
         elif job.due_at:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s, due %(time)s).")
         else:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s).")
         # With `idempotent`, the command succeeds even if the job existed already. `--json` prints the `document`.
-        return Result(text % params, changed=changed, document={**document, "created": created}, idempotent=True)
+        return Result(text % params, changed=created, document={**document, "created": created}, idempotent=True)
 
 
 def _enqueue(data: Data, options: Data) -> tuple[AnyTaskResult, bool]:
@@ -152,7 +152,7 @@ def _enqueue(data: Data, options: Data) -> tuple[AnyTaskResult, bool]:
     def remember(task_result: AnyTaskResult, **kwargs: Any) -> None:
         new_ids.append(task_result.id)
 
-    # A duplicate or a debounced call returns the result of an existing job. Only the signal tells them from a new job.
+    # A duplicate returns the result of an existing job. Only the signal tells it from a new job.
     task_enqueued.connect(remember)
     try:
         task = data["task"].using(run_after=data["run_after"], **options)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING, Final
 
 from django.utils.translation import gettext
@@ -9,8 +10,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.conf import database
-from django_pgbus.events import subscriptions
+from django_pgbus.events import stats, subscriptions
 from django_pgbus.reporting import formatting
+from django_pgbus.reporting.job_status import read_snapshot
 
 if TYPE_CHECKING:
     from django_pgbus.events.models import Subscription
@@ -36,16 +38,19 @@ class Unbind(Action):
         return rows.filter(handler=handler, pattern=pattern).first()
 
     def ask(self, subscription: Subscription) -> Confirmation:
-        """Warn that a subscription that is still in the code comes back."""
+        """Say what becomes of the handler's jobs, and that a subscription that is still in the code comes back."""
         params = _text_params(subscription)
+        missing_code = missing_code_warning(subscription.handler)
         return Confirmation(
             title=gettext("Unbind %(handler)s from %(pattern)s?") % params,
-            warning=gettext(
+            warning=missing_code
+            or gettext(
                 "This handler will no longer receive new events through the pattern %(pattern)s. Events that were already "
                 "published are still delivered. Remove the subscription from your code too, or the next worker that "
                 "starts will create it again."
             )
             % params,
+            highlights_warning=bool(missing_code),
             button=_("Unbind"),
             destroys=True,
         )
@@ -64,6 +69,20 @@ class Unbind(Action):
 
 
 UNBIND: Final = Unbind()
+
+
+def missing_code_warning(handler: str) -> str:
+    """Return what becomes of the jobs of a handler that neither this process nor a worker has, or "" if one has it."""
+    if not subscriptions.unknown([handler]):
+        return ""
+    workers = [worker.id for worker in read_snapshot().workers if worker.takes_jobs]
+    if not stats.missing_handlers([handler], workers):
+        return ""
+    return gettext(
+        "Neither this server nor any running worker has this handler. Once it is unbound, new events create no jobs "
+        "for it, but its existing jobs remain. Unless a worker with the handler starts, they never run and become "
+        "dead letters. To cancel them, run “%(command)s”."
+    ) % {"command": f"pgbus cancel --task {shlex.quote(formatting.printable(handler))}"}
 
 
 def _text_params(subscription: Subscription) -> dict[str, str]:

@@ -19,6 +19,7 @@ from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 
 from django.contrib import admin
+from django.core.exceptions import PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
@@ -27,6 +28,7 @@ from django.utils.module_loading import import_string
 from django.views.decorators.debug import sensitive_post_parameters
 
 from django_pgbus.conf import get_settings
+from django_pgbus.postgres.tenants import serves_tenant
 from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.reprs import escaped
 
@@ -97,6 +99,18 @@ def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
     return wrapper
 
 
+def refusing_tenants(view: Callable[..., Any]) -> Callable[..., Any]:
+    """Refuse a request on a tenant's domain. A tenant grants its own permissions, but the pages cover all tenants."""
+
+    @wraps(view)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if serves_tenant():
+            raise PermissionDenied("The pgbus pages cover all tenants. Open them on the domain of the public schema.")
+        return view(*args, **kwargs)
+
+    return wrapper
+
+
 class Entry(ModelAdmin):
     """The routes and permissions of a read-only page."""
 
@@ -110,7 +124,7 @@ class Entry(ModelAdmin):
         install_menu(self.admin_site)  # Django reads `urls` before any request, even while the page is a stand-in.
         patterns = self.get_urls()
         for pattern in patterns:
-            pattern.callback = escaping_controls(pattern.callback)
+            pattern.callback = refusing_tenants(escaping_controls(pattern.callback))
         return patterns
 
     def get_view(self, name: str) -> Any:
@@ -139,6 +153,14 @@ class Entry(ModelAdmin):
             routes.append(self.route(name, self.action_path.format(name), view))
         return routes
 
+    def has_module_permission(self, request: HttpRequest) -> bool:
+        """Leave the page out of a tenant's index, sidebar and overview."""
+        return not serves_tenant() and super().has_module_permission(request)
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Refuse a tenant also in the views that the site owns, such as autocomplete."""
+        return not serves_tenant() and super().has_view_permission(request, obj)
+
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Hide Django's "Add" links, even from a superuser."""
         return False
@@ -154,7 +176,7 @@ class Entry(ModelAdmin):
     def has_all(self, request: HttpRequest, *permissions: str) -> bool:
         """Check permissions given by their full names, such as "pgbus.view_schedule"."""
         user: Any = request.user
-        return bool(user.has_perms(permissions))
+        return not serves_tenant() and bool(user.has_perms(permissions))
 
 
 # --- pages with Django's URLs -----------------------------------------------------------------------------

@@ -24,8 +24,8 @@ class Breaker(models.Model):
     probe_id = models.BigIntegerField(null=True)  # the job that was last claimed as the probe
     probe_delivery = models.IntegerField(null=True)  # the number of that claim
     failed_id = models.BigIntegerField(null=True)  # the job that began this wait, until it is parked behind the others
-    at_most = models.FloatField(null=True)  # the longest wait that the last failed job declared; 0.3.0 leaves it NULL
-    # The `job`, `task`, `queue` and `exception` class of the failure that opened the breaker; 0.3.0 leaves it NULL. The
+    at_most = models.FloatField(null=True)  # the longest wait that the last failed job declared, if it is known
+    # The `job`, `task`, `queue` and `exception` class of the failure that opened the breaker, if it is known. The
     # message is not copied here, because only the job's arguments tell how to mask it.
     cause = models.JSONField(null=True)
 

@@ -22,7 +22,7 @@ _PACED_BY = f"""(
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
       AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
 )"""
-# Workers of 0.3.0 leave `at_most` NULL. The current wait is then the best known bound.
+# If `at_most` is NULL, the current wait is the best known bound.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
 # The seconds for which the probe keeps its turn, provided that it still has its lease or waits for a rate limit. The value

@@ -1,9 +1,11 @@
-"""The read-only statement behind `lookup.py`. It reads a bounded number of rows."""
+"""The read-only statements behind `lookup.py`. Each reads a bounded number of rows."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import ALL_JOB_TABLES
 
 # The columns that `results.stored()` needs and that every table of jobs has.
 _COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attempts, enqueued_at, errors::text AS errors"
+_PAYLOADS = "SELECT id, payload::text AS payload FROM {} WHERE id = ANY (%(ids)s::bigint[])"
 _NOT_RUNNING = "NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, NULL::uuid AS worker"
 
 
@@ -31,6 +33,15 @@ _OF_TENANT = f"""(
     OR {_JOB_TENANT}
        IN ({_PLAIN_NAME}, {_ESCAPED_NAME})
 )"""
+
+# Those of the jobs that belong to another tenant. The jobs of the public schema are left out.
+OF_OTHER_TENANTS = Statement(
+    sql=f"""
+    SELECT job.id
+    FROM ({" UNION ALL ".join(_PAYLOADS.format(table) for table in ALL_JOB_TABLES)}) AS job
+    WHERE {_JOB_TENANT} NOT IN ('', {_PLAIN_NAME}, {_ESCAPED_NAME})
+    """
+)
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.

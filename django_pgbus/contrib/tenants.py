@@ -12,7 +12,7 @@ from django.db import connections
 
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.middleware import JobInfo
-from django_pgbus.postgres.tenants import in_tenant_schema
+from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, selection
 from django_pgbus.tasks.middleware import TenantAware
 
 __all__ = ["TenantMiddleware"]
@@ -22,7 +22,7 @@ class TenantMiddleware(TenantAware):
     """
     Runs a job in the tenant that was selected when it was enqueued, or in the public schema if there was none.
 
-    It requires django-tenants. If the tenant no longer exists, the job fails without a retry.
+    It is installed automatically with django-tenants. If the tenant no longer exists, the job fails without a retry.
     """
 
     name = "django_tenants"
@@ -75,10 +75,12 @@ def _find_tenant(schema_name: str | None) -> Any:
     return tenant
 
 
-def _select(tenant: Any) -> tuple[Any, bool]:
+def _select(tenant: Any) -> tuple[Any, bool] | None:
     """Select a tenant, or the public schema for None. Return the previous selection."""
     connection = _connection()
-    previous_selection = connection.tenant, connection.include_public_schema
+    if tenant is None and not has_tenants(connection):  # The app is installed without its backend, as in some tests.
+        return None
+    previous_selection = selection(connection)
     if tenant is None:
         connection.set_schema_to_public()
     else:
@@ -86,5 +88,6 @@ def _select(tenant: Any) -> tuple[Any, bool]:
     return previous_selection
 
 
-def _restore(selection: tuple[Any, bool]) -> None:
-    _connection().set_tenant(*selection)
+def _restore(previous_selection: tuple[Any, bool] | None) -> None:
+    if previous_selection is not None:
+        _connection().set_tenant(*previous_selection)

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Any, Final
 
 from django.utils.translation import override
@@ -26,7 +25,7 @@ from django_pgbus.plugins.findings import Finding, Grade
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.health import age
 from django_pgbus.reporting.job_status import SystemSnapshot, read_snapshot
-from django_pgbus.reporting.streams import explain_blockers, explain_key_failure
+from django_pgbus.reporting.streams import describe_dropped, explain_blockers, explain_key_failure
 from django_pgbus.reprs import first_few
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
@@ -37,6 +36,7 @@ from django_pgbus.tasks.lookup import autodiscover
 
 MAX_CHECKED_STREAMS: Final = 200
 MAX_LISTED_NAMES: Final = 5
+REPORT_DROPPED_FOR: Final = timedelta(days=7)
 STALL_REMEDIES: Final = {
     StallCause.FAILING_ENTRY: "The stream's admin page leads to the entry and its traceback.",
     StallCause.OPEN_TRANSACTION: "End that transaction. To keep such waits short, append to streams just before committing.",
@@ -55,7 +55,6 @@ def check() -> Iterator[Finding]:
         *_missing_streams(stored_streams),
         *_damaged_tables(),
         *_missing_partitions(),
-        *_outdated_tables(),
         *_publications(),
         *_halted_groups(stored_streams),
         *_inactive_groups(stored_streams, snapshot),
@@ -64,6 +63,7 @@ def check() -> Iterator[Finding]:
         *_groups_never_run(stored_streams, snapshot),
         *_undeclared_streams(),
         *_groups_holding_back_retention(stored_streams),
+        *_dropped_entries(stored_streams),
     ]
     yield from findings
 
@@ -78,6 +78,10 @@ def _summary(stored_streams: list[StreamState]) -> Finding:
         slowest = max(stored_groups, key=lambda group: group.unhandled.number)
         text += f", the slowest {_entries_behind(slowest)}"
     return Finding(Grade.OK, "streams", text)
+
+
+def _format_time(moment: datetime) -> str:
+    return moment.isoformat(timespec="seconds")
 
 
 def _groups_of(stored_streams: list[StreamState]) -> list[GroupState]:
@@ -126,20 +130,6 @@ def _missing_partitions() -> Iterator[Finding]:
                 "no transaction has locked the table.",
                 where=f"pgbus_stream_{row.id}",
             )
-
-
-def _outdated_tables() -> Iterator[Finding]:
-    """Report streams whose tables `migrate` has not converted to the layout that can be restored (`streams/layout.py`)."""
-    for row in logs_sql.OUTDATED.rows():
-        # The conversion replaces the primary key with a unique index, which it cannot do while something depends on it.
-        first_step = "Drop the foreign keys and views that depend on its primary key. " if row.is_referenced else ""
-        yield Finding(
-            Grade.WARN,
-            "streams",
-            f"an older release created tables of {row.name}: `pg_restore --clean` may fail to drop them",
-            f"{first_step}Run `manage.py migrate` as the owner of the tables.",
-            where=row.name,
-        )
 
 
 def _publications() -> Iterator[Finding]:
@@ -347,20 +337,34 @@ def _awaited_group_names() -> set[str]:
 
 def _stalled_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot) -> Iterator[Finding]:
     """Explain the stalls that `pgbus status` reports. A group without a worker already has a finding."""
-    # The explanation formats its times with this function, and its durations with `age`.
-    format_time = partial(datetime.isoformat, timespec="seconds")
     for group in _groups_of(stored_streams):
         if group.stall is None or group.stall.cause is StallCause.NO_WORKER:
             continue
 
         # The admin shows the same sentences in the user's language. The doctor writes only English.
         with override(None):
-            text = " ".join(explain_blockers(group, snapshot, format_time, age))
+            text = " ".join(explain_blockers(group, snapshot, _format_time, age))
         if group.lag_seconds is not None:
             text += f" The group is {_entries_behind(group)}, the oldest entry has waited {age(group.lag_seconds)}."
 
         remedy = STALL_REMEDIES.get(group.stall.cause, 'See "Stalled groups" in the streams reference.')
         yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, where=group.stall.name)
+
+
+def _dropped_entries(stored_streams: list[StreamState]) -> Iterator[Finding]:
+    """Report groups that have recently lost unhandled entries to retention."""
+    for stream in stored_streams:
+        for group in stream.groups:
+            if group.dropped_at is None or stream.now - group.dropped_at > REPORT_DROPPED_FOR:
+                continue
+
+            name = f"{stream.name}/{group.name}"
+            with override(None):
+                text = f"{name}: {describe_dropped(group, _format_time)}"
+            remedy = (
+                "To lose no more, let the group catch up, or choose Keep unhandled entries on the stream's admin page."
+            )
+            yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, where=name)
 
 
 def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Any
 
 from django.db import connections
@@ -22,15 +21,12 @@ def after_migrate(using: str, *, is_flush: bool) -> list[str]:
 
     Return a line for `migrate` to print about each new subscription.
     """
-    from django_pgbus.events import moves, subscriptions
+    from django_pgbus.events import subscriptions
     from django_pgbus.postgres.schema_changes import run_with_retries
 
     if is_flush:  # The `flush` command also sends `post_migrate`, but stores no release. Use the loaded handlers.
         subscriptions.declare()
         return []
-
-    for warning in moves.warnings():
-        sys.stderr.write(f"{warning}\n")
 
     stored_pairs = Subscription.objects.using(using).values_list("handler", "pattern")
     old_pairs = set(stored_pairs.all())

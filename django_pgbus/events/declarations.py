@@ -6,6 +6,7 @@ A handler's *terms* are the options that a release stores for it. Its name is it
 
 from __future__ import annotations
 
+import contextlib
 from typing import Final
 
 from django.apps import apps
@@ -13,7 +14,9 @@ from django.apps import apps
 from django_pgbus.events import sql
 from django_pgbus.events.handlers import Handler, handler_at, handler_named, handlers, loaded_handler_at
 from django_pgbus.events.topics import matches
-from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.exceptions import InvalidTopic
+from django_pgbus.releases import known
+from django_pgbus.releases.kinds import Declaration, Kind, Renaming, Terms
 from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
@@ -25,18 +28,34 @@ _imported_for_lookup: Final[dict[str, Handler]] = {}
 
 def terms_of(handler: Handler) -> Terms:
     """Return what to store. The path is included, because it identifies the handler if its `name` changes."""
-    return {
+    terms = {
         "patterns": sorted(handler.patterns),
         "queue": handler.queue,
         "priority": handler.priority,
         "idempotent": handler.idempotent,
         "path": handler.path,
     }
+    return {**terms, "sensitive": sorted(handler.policy.sensitive)} if handler.policy.sensitive else terms
 
 
 def covers(terms: Terms, topic: str) -> bool:
     """Return whether a release's version of a handler can take a job of this topic."""
     return any(matches(pattern, topic) for pattern in terms["patterns"])
+
+
+def sensitive_keys(topic: str | None) -> tuple[str, ...]:
+    """
+    Return the payload keys that any handler of a topic declares sensitive, in this process or in a stored release.
+
+    All of them get the same payload, so each must hide the others' secrets. If the topic is unknown, every handler counts.
+    """
+    all_terms = [terms_of(handler) for handler in list(handlers.values()) if handler.policy.sensitive]
+    all_terms += [declaration.terms for declaration in known.recent_view().names(HANDLERS.name).values()]
+    declaring = [terms for terms in all_terms if "sensitive" in terms]
+    if topic is not None:
+        with contextlib.suppress(InvalidTopic):  # SQL can store any topic.
+            declaring = [terms for terms in declaring if covers(terms, topic)]
+    return tuple(dict.fromkeys(key for terms in declaring for key in terms["sensitive"]))
 
 
 def path_of(name: str, declaration: Declaration | None) -> str:
@@ -86,7 +105,27 @@ def _subscribed_names() -> set[str]:
     return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
 
 
-HANDLERS: Final = Kind(
+def _subscribed() -> dict[str, Declaration]:
+    """Return the subscribed handlers with their stored patterns, including those that no release declares."""
+    recorded = known.view().names(HANDLERS.name)
+    subscribed: dict[str, Declaration] = {}
+    for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS):
+        declaration = recorded.get(row.handler)
+        path = path_of(row.handler, declaration)
+        module = declaration.module if declaration else path.rpartition(".")[0]
+        subscribed.setdefault(row.handler, Declaration(module, {"path": path, "patterns": []}))
+        subscribed[row.handler].terms["patterns"].append(row.pattern)
+    return subscribed
+
+
+def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
+    """A moved handler keeps its function's name and a pattern. A renamed one keeps its module and all its patterns."""
+    module, _, function = path_of(name, declaration).rpartition(".")
+    patterns = sorted(declaration.terms["patterns"])
+    return {("module", module, *patterns), *(("function", function, pattern) for pattern in patterns)}
+
+
+HANDLERS: Final[Kind] = Kind(
     name="handler",
     declared=_declared,
     resolve=_resolve,
@@ -94,9 +133,9 @@ HANDLERS: Final = Kind(
     # A job whose topic matches none of its handler's patterns in this code can wait for another release. This tells
     # whether that release's patterns match the topic.
     handles=covers,
-    # Say a handler is moved, `migrate` warns of it, and only then is the alias `old_name = new_name` added. This still
-    # counts as a rename if no worker has run the release without the alias, because until then no event claim is stored
-    # under the new name.
+    # Say a handler's app is renamed, `migrate` warns of it, and only then is an alias added. This still counts as a rename
+    # if no worker has run the release without the alias, because until then no event claim is stored under the new name.
     allows_late_alias=True,
+    renaming=Renaming(active=_subscribed, traits=_traits, option=lambda name: f'name="{name}"'),
 )
 KINDS: Final = (HANDLERS,)

@@ -65,16 +65,7 @@ def _event_failed(*, delivery: Any, exception: BaseException, delay: float | Non
 
 
 @logs_signal(signals.event_skipped)
-def _event_skipped(
-    *, delivery: Any, reason: str, age: float | None, other_topic: str | None = None, **kwargs: Any
-) -> None:
-    if other_topic is not None:
-        logger.warning(
-            "%s was skipped because an event on %s has used its id. If the event on %s is a different one, publish it "
-            "again with its own event_id.",
-            *(job_label(delivery), other_topic, delivery.topic),
-        )
-        return
+def _event_skipped(*, delivery: Any, reason: str, age: float | None, **kwargs: Any) -> None:
     verb = "finished" if reason == "completed" else "claimed"
     since = "" if age is None else f", {verb} {age:.1f} s ago"
     logger.info("%s was skipped as a duplicate: %s%s.", job_label(delivery), reason, since)

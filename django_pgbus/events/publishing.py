@@ -64,6 +64,7 @@ def publish(
     delay: how long to wait before the handlers run, in seconds or as a timedelta.
     event_id: pass the same id when you publish an event again, so that idempotent handlers process it only once. It is
         a UUID or any non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string.
+        Events on different topics are different events, even if they have the same id.
 
     Invalid arguments raise InvalidTopic, InvalidPayload, TypeError or ValueError before any SQL runs. InvalidPayload
     names the value that cannot be stored.

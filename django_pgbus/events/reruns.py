@@ -28,9 +28,10 @@ from django_pgbus.tasks import create, tenant_keys
 
 
 class Pair(NamedTuple):
-    """An event and one of its handlers. The same id names a different event in each tenant."""
+    """An event and one of its handlers. The same id names a different event in each tenant and on each topic."""
 
     event: UUID
+    topic: str
     tenant: str | None
     handler: str
 
@@ -45,7 +46,7 @@ def pair_of(job: Any) -> Pair:
     """Return the event that a stored job delivers, and the current name of its handler."""
     handler = handler_of(job)
     tenant = tenant_keys.owner(tenant_keys.tenant_of(job.payload))
-    return Pair(job.event_id, tenant, handler.stored_name if handler else job.task)
+    return Pair(job.event_id, job.topic, tenant, handler.stored_name if handler else job.task)
 
 
 def pairs_rerun_since(events: Collection[UUID], since: datetime) -> set[Pair]:
@@ -71,7 +72,7 @@ def was_completed(job: JobDetails, handler: Handler) -> bool:
     if job.state == "succeeded":
         return True
     assert job.event_id is not None
-    _, claim = processed_events.find_stored(job.event_id, handler.stored_name, job.payload)
+    _, claim = processed_events.find_stored(job.event_id, job.topic, handler.stored_name, job.payload)
     return claim is not None and claim.completed
 
 
@@ -93,12 +94,12 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     # even if its handler is not idempotent.
     constraints = Constraints(idempotent=True)
     if is_repeat or not handler.idempotent:
-        # This marks the job as a rerun, and keeps it from older workers, which would skip it as a duplicate.
+        # This marks the job as a rerun, so that it is not skipped as a duplicate.
         constraints = constraints.requiring(requirements.EVENT_RERUN)
     if is_repeat and handler.idempotent:
         # The completed claim may have been purged, or soon be. Without it, a duplicate could run beside the rerun.
-        key, _ = processed_events.find_stored(job.event_id, handler.stored_name, job.payload)
-        if not processed_events.keep_completed(key, job.id, job.delivery):
+        key, _ = processed_events.find_stored(job.event_id, job.topic, handler.stored_name, job.payload)
+        if not processed_events.keep_completed(key, job.topic, job.id, job.delivery):
             return None
     new_job = NewJob(
         task=handler.stored_name,

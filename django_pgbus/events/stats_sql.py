@@ -171,9 +171,9 @@ RECENT = Statement(
     sql=f"""
     SELECT newest.event_id, newest.topic, newest.enqueued_at AS published_at
     FROM (
-        SELECT DISTINCT ON (event_id) id, event_id, topic, enqueued_at
+        SELECT DISTINCT ON (event_id, topic) id, event_id, topic, enqueued_at
         FROM ({_NEWEST_COPIES}) AS copy
-        ORDER BY event_id, id DESC
+        ORDER BY event_id, topic, id DESC
     ) AS newest
     ORDER BY newest.enqueued_at DESC, newest.id DESC
     LIMIT %(events)s::int

@@ -15,7 +15,7 @@ from django_pgbus.events.declarations import HANDLERS, MAX_SUBSCRIPTIONS
 from django_pgbus.events.handlers import Handler, handler_at, handlers, loaded_handler_at
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.idle_transactions import bounded
-from django_pgbus.releases import known
+from django_pgbus.releases import known, own
 
 DECLARE_RETRY_SECONDS: Final = 15.0
 
@@ -105,7 +105,7 @@ def _declare_release(*, rebinds: bool, waits_for_locks: bool) -> int:
 
     Without `waits_for_locks`, a subscription that stays locked raises the database's lock timeout error.
     """
-    own_handlers = HANDLERS.declared()
+    own_handlers = {name: found for name, found in HANDLERS.declared().items() if not own.is_held_back(HANDLERS, name)}
     reconciling.reconcile(own_handlers=own_handlers, rebinds=rebinds, waits=waits_for_locks)
     count = sum(len(declaration.terms["patterns"]) for declaration in own_handlers.values())
     if count and rebinds:

@@ -40,5 +40,10 @@ def id_from_text(value: str) -> UUID:
     if _UUID_TEXT.fullmatch(value):
         return UUID(value)
     # Tenants have their own ids, so "order-1" is a different event in each.
+    return hashed(tenant_keys.prefixed(value))
+
+
+def hashed(text: str) -> UUID:
+    """Return the id that a string has outside any tenant."""
     # uuid5() encodes its argument as UTF-8, which would fail for a lone surrogate unless it is escaped.
-    return uuid5(_ID_NAMESPACE, tenant_keys.prefixed(value).encode("unicode_escape").decode())
+    return uuid5(_ID_NAMESPACE, text.encode("unicode_escape").decode())

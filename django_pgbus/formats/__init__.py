@@ -1,5 +1,5 @@
 """
-The stored formats of a job, which workers of every release must be able to read.
+The stored formats of a job, which the previous release's workers must be able to read too.
 
 This folder defines the JSON inside a job's row. The row's columns are in `queues/`.
 

@@ -12,7 +12,7 @@ Only this module knows its members and their order:
      "trace":{"traceparent":"..."}}          the tracing headers
 
 All members but the body are optional. The order is part of the stored format: a reader finds a member by its position,
-without parsing the arguments, and so do the statements that look for a slot, a debounced job's `due_in` or a chain's ids.
+without parsing the arguments, and so do the statements that look for a slot or a chain's ids.
 Workers ignore members and options that they do not know.
 
 A *member* is a key of the outermost JSON object, with its value. An argument named `document` is the stored JSON text,
@@ -100,6 +100,7 @@ class JobOptions(NamedTuple):
     sensitive: the parameters to mask because a parent workflow, or the previous task of a chain, passed a secret in
         them. "*" stands for all parameters.
     successor_of: the id of the running job that enqueued this one for later, if both have the same uniqueness key.
+    creator: the id of the running job that enqueued this member of a batch, or that created the batch of this callback.
     """
 
     max_attempts: int | None = None
@@ -109,6 +110,7 @@ class JobOptions(NamedTuple):
     due_at: float | None = None
     sensitive: tuple[str, ...] = ()
     successor_of: int | None = None
+    creator: int | None = None
 
     def deadline(self, enqueued_at: datetime) -> float | None:
         """Return when the job expires, in seconds since 1970 by the database's clock, or None if it never does."""
@@ -203,7 +205,6 @@ def with_delay(document: str, delay: timedelta) -> str:
     member = _find_options(document)
     if "expires" not in member.options:
         return document
-    # `due_in` must come first, where the statement DEBOUNCE finds and updates it.
     return member.replaced(document, {"due_in": delay.total_seconds(), **member.options})
 
 

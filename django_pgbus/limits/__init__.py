@@ -13,5 +13,6 @@ Apply all rules that can hold a job back: uniqueness, concurrency, rates and deb
     sweeps.py     the periodic repairs, such as a promotion that a crash has prevented
 
 Each rule has a folder with its algorithm, and a `policy.py` with its `Rule` and `Bound` classes (see `tasks/rules.py`).
-`rate/` and `debounce/` are in this package. `uniqueness/` and `concurrency/` are beside it.
+`rate/` and `debounce/` are in this package. `uniqueness/` and `concurrency/` are beside it. `newest/` lets newer jobs
+replace older ones, for both `debounce` and `keep_last`.
 """

@@ -25,14 +25,17 @@ from django.template import loader
 from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
-from django_pgbus.jobs import operations
+from django_pgbus.concurrency.lookup import of_other_tenants
+from django_pgbus.jobs import operations, replaced
 from django_pgbus.live import hub, responses, sql
 from django_pgbus.live.rendering import ViewContext
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.tenants import public_schema
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
-from django_pgbus.tasks import results
+from django_pgbus.tasks import results, tenant_keys
 from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
 logger: Final = logging.getLogger("django_pgbus")
@@ -60,10 +63,11 @@ def job_response(
     `job_id` is a job's id or result, a Celery id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the
     rendered `template`, to which `context` adds variables. Only a template can show the return value and the errors.
 
-    This function checks no permission, so your view must decide who may follow the job.
+    This function checks no permission, so your view must decide who may follow the job. With django-tenants, the
+    status of another tenant's job is `UNKNOWN`.
     """
     last_id = request.headers.get("Last-Event-ID", "")
-    subject = _subject(job_id)
+    subject = _subject(job_id)._replace(tenant=_tenant_of(request))
     client = JobClient(request, subject, template and loader.get_template(template), context or {}, last_id)
     # EventSource reconnects whenever a response ends, unless the status is 204.
     return responses.refusal(HTTPStatus.NO_CONTENT) if last_id == DONE else responses.respond(request, client)
@@ -75,6 +79,7 @@ class Subject(NamedTuple):
     jobs: tuple[int, ...] = ()
     batch: int | None = None
     followed: external.Followed | None = None  # a Celery task or canvas
+    tenant: str | None = None  # the client's tenant, from which the jobs of other tenants are hidden
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +108,14 @@ class State:
         return self.status not in {"READY", "RUNNING"}
 
 
+def _tenant_of(request: HttpRequest) -> str | None:
+    if tenant_keys.middleware_name() is None:
+        return None
+    # An async view has its own connection object, on which django-tenants has selected nothing.
+    tenant: str | None = current_tenant() or getattr(getattr(request, "tenant", None), "schema_name", None)
+    return None if tenant == public_schema() else tenant
+
+
 def _subject(reference: Any) -> Subject:
     if isinstance(reference, Batch):
         return Subject(batch=reference.id)
@@ -126,7 +139,7 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
         job_ids.update(
             reading.job_id for reading in readings.values() if reading.job_id and reading.status == "RUNNING"
         )
-    jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=sorted(job_ids))} if job_ids else {}
+    jobs = _read_jobs(job_ids)
     batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
     batches = {totals.id: _batch_state(totals) for totals in counts.totals(batch_ids)} if batch_ids else {}
 
@@ -138,7 +151,37 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
             states[subject] = batches.get(subject.batch, State())
         else:
             states[subject] = _chain_state(subject.jobs, jobs)
-    return states
+    return states | dict.fromkeys(_hidden(subjects, readings_by_source), State())
+
+
+def _hidden(
+    subjects: Collection[Subject], readings_by_source: Mapping[Any, Mapping[str, external.Reading]]
+) -> Iterator[Subject]:
+    """Yield the subjects that include a job of another tenant than their client's. This costs one query per tenant."""
+    ids_by_tenant: dict[str, dict[Subject, set[int]]] = {}
+    for subject in subjects:
+        if not subject.tenant:
+            continue
+        ids = set(subject.jobs)
+        if followed := subject.followed:
+            readings = readings_by_source[followed.source]
+            ids = {job_id for id in followed.ids if id in readings and (job_id := readings[id].job_id)}
+        if ids:
+            ids_by_tenant.setdefault(subject.tenant, {})[subject] = ids
+
+    for tenant, ids_by_subject in ids_by_tenant.items():
+        foreign_ids = of_other_tenants(set().union(*ids_by_subject.values()), tenant)
+        yield from (subject for subject, ids in ids_by_subject.items() if ids & foreign_ids)
+
+
+def _read_jobs(ids: Collection[int]) -> dict[int, Any]:
+    """Return the rows of JOB_STATES by job id. A debounced call that was merged gets the row of the job that runs for it."""
+    jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=sorted(ids))} if ids else {}
+    discarded_ids = [id for id, row in jobs.items() if row.state == "discarded"]
+    if successor_by_id := replaced.last_successors(discarded_ids):
+        successors = _read_jobs(set(successor_by_id.values()))
+        jobs |= {id: successors[successor] for id, successor in successor_by_id.items() if successor in successors}
+    return jobs
 
 
 def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:

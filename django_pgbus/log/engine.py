@@ -19,6 +19,7 @@ from django_pgbus.log import (
     job_label,
     log_line,
     log_without_signal,
+    loggable,
     logger,
     logs_signal,
     with_traceback,
@@ -221,7 +222,7 @@ def _database_back(*, part: str, seconds: float, **kwargs: Any) -> None:
 
 @logs_signal(signals.loop_failed)
 def _loop_failed(*, part: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Unexpected error in the %s; continuing.", _part_label(part), exc_info=exception)
+    logger.error("Unexpected error in the %s; continuing.", _part_label(part), exc_info=loggable(exception))
 
 
 @logs_signal(signals.worker_started)
@@ -271,7 +272,7 @@ def _process_ended(
 
 @logs_signal(signals.repair_failed)
 def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, **kwargs: Any) -> None:
-    reason = str(exception or "the supervisor ran out of time").strip()
+    reason = str(loggable(exception)).strip() if exception else "the supervisor ran out of time"
     logger.error(
         inflect(
             "Could not requeue %d {job|jobs} of worker %s; {it|they} will run again after "

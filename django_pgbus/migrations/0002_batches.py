@@ -3,18 +3,12 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0001_initial"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_batches", "finished_at IS NULL", "unfinished batches", "Let them finish or discard their jobs."
-        ),
     ]
 
     operations = [

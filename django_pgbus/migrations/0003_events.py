@@ -3,7 +3,7 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 # Every publish matches its topic against what stands there: one expression that PostgreSQL cannot read, written by hand,
 # would fail them all, and with each the transaction of its caller. So it is read when it is written. The comparison is
@@ -20,10 +20,6 @@ READABLE = migrations.RunSQL(
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0002_batches"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(JOBS, "event_id IS NOT NULL", "jobs or dead letters of event handlers", FINISH_JOBS),
     ]
 
     operations = [

@@ -5,7 +5,7 @@ from django.db import migrations, models
 
 import django_pgbus.queues.models
 import django_pgbus.streams.models
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 # Every transaction that appends takes its id before its first position: without that 31 of 32 take the position first, and
 # groups could pass an entry. Each log, and each partition of it, has a trigger that calls this; docs/architecture/streams.md.
@@ -66,16 +66,6 @@ STORAGE = migrations.RunSQL(
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0003_events"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_streams",
-            "pg_sequence_last_value(to_regclass('pgbus_stream_' || id || '_position')) IS NOT NULL",
-            "streams that have been appended to",
-            "To remove pgbus with all its data, migrate to zero.",
-            label="name",
-        ),
     ]
 
     operations = [

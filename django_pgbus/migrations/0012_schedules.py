@@ -3,23 +3,12 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0011_functions_for_runtime_roles"),
-    ]
-
-    rollback_guards = [
-        # Workers store the schedules of @recurring again after the next upgrade.
-        RollbackGuard(
-            "pgbus_schedules",
-            "declared_by IS NULL",
-            "schedules that exist only in the database",
-            "Delete them in the admin or with unschedule().",
-            label="name",
-        ),
     ]
 
     operations = [

@@ -2,21 +2,11 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [("pgbus", "0014_interrupt_requested")]
-
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_queue_states",
-            "paused_at IS NULL AND paused_until > statement_timestamp()",
-            "queues with a timed pause",
-            "Resume them, or pause them without an end.",
-            label="queue",
-        ),
-    ]
 
     operations = [
         migrations.CreateModel(

@@ -3,23 +3,12 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard, has_member
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0017_debounce"),
-    ]
-
-    rollback_guards = [
-        # Older workers never release a job that waits for a rate limit. Releasing them all here would break the limit.
-        RollbackGuard(
-            JOBS,
-            f"NOT is_dead AND {has_member('constraints', 'rate')}",
-            "jobs with a rate limit",
-            FINISH_JOBS,
-            lock="pgbus_rate_limits",
-        ),
     ]
 
     operations = [

@@ -2,28 +2,11 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard, has_member
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [("pgbus", "0019_parked_deadline")]
-
-    rollback_guards = [
-        RollbackGuard(JOBS, has_member("payload", "chain"), "jobs or dead letters of chains", FINISH_JOBS),
-        RollbackGuard(
-            JOBS,
-            "id IN (SELECT job_id FROM pgbus_steps)",
-            "jobs or dead letters with workflow steps",
-            FINISH_JOBS,
-            lock="pgbus_steps",
-        ),
-        RollbackGuard(
-            "pgbus_workflow_messages",
-            "expires_at > statement_timestamp()",
-            "workflow messages that wait to be received",
-            "Let them be received or expire, or delete them from pgbus_workflow_messages.",
-        ),
-    ]
 
     operations = [
         migrations.CreateModel(

@@ -2,42 +2,12 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.queues.models import ClockTimestamp
-
-# The streams whose relay is behind or has failed entries. A stream of remote jobs has no group until a worker has started.
-UNSENT = """(
-    SELECT log.name
-    FROM pgbus_streams AS log
-    LEFT JOIN pgbus_stream_groups AS relay ON relay.stream_id = log.id AND right(relay.handler, 8) = '.relay()'
-    LEFT JOIN pgbus_stream_cursors AS progress ON progress.group_id = relay.id
-    WHERE (relay.id IS NOT NULL OR starts_with(log.name || '.', 'pgbus.remote.'))
-      AND (
-          coalesce(progress.committed, 0) < pg_sequence_last_value(to_regclass('pgbus_stream_' || log.id || '_position'))
-          OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE group_id = relay.id)
-      )
-) AS unsent"""
 
 
 class Migration(OnlineMigration):
     dependencies = [("pgbus", "0022_group_backoff")]
-
-    rollback_guards = [
-        RollbackGuard(
-            UNSENT,
-            "true",
-            "streams with entries that a relay has not sent",
-            "Let a worker send them, and redrive or discard the relay's dead letters.",
-            label="name",
-        ),
-        RollbackGuard(
-            "pgbus_inbox_messages",
-            "true",
-            "ids of messages that an inbox has received",
-            "Without them, a message that is delivered again after the next upgrade runs twice. To accept that, empty pgbus_inbox_messages.",
-            label="inbox",
-        ),
-    ]
 
     operations = [
         migrations.CreateModel(

@@ -6,7 +6,7 @@ The new column has a constant default, so the table is not rewritten.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RepeatableAddField, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField
 
 # The notification makes the worker claim again at once. It would otherwise take a claim that returned too few jobs for an
 # empty queue, and the jobs behind the parked ones would wait for its next poll.
@@ -47,16 +47,6 @@ class Migration(OnlineMigration):
         ("pgbus", "0023_inboxes"),
     ]
 
-    rollback_guards = [
-        RollbackGuard(
-            JOBS,
-            "json_typeof(constraints) = 'array'",
-            "jobs or dead letters that require a feature of a later release",
-            FINISH_JOBS,
-            lock="pgbus_messages",
-        )
-    ]
-
     operations = [
         migrations.AlterField(
             model_name="blockedexecution",
@@ -74,7 +64,10 @@ class Migration(OnlineMigration):
         ),
         migrations.RunSQL(
             [CHECK_FEATURES],
-            ["DROP TRIGGER pgbus_check_features ON pgbus_messages", "DROP FUNCTION pgbus_check_features"],
+            [
+                "DROP TRIGGER IF EXISTS pgbus_check_features ON pgbus_messages",
+                "DROP FUNCTION IF EXISTS pgbus_check_features",
+            ],
         ),
         RepeatableAddField(
             model_name="worker",

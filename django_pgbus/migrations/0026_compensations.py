@@ -2,22 +2,12 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0025_schedule_jobs"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_compensations",
-            "true",
-            "workflows with an on_cancel() job",
-            "Let them finish or discard them, and keep a worker running.",
-            label="job_id",
-        ),
     ]
 
     operations = [

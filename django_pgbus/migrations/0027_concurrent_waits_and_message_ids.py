@@ -8,13 +8,7 @@ empty would otherwise read all of it later.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import (
-    FINISH_JOBS,
-    OnlineMigration,
-    RepeatableAddField,
-    RepeatableCreateModel,
-    RollbackGuard,
-)
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField, RepeatableCreateModel
 
 END_CONCURRENT_WAITS = """
 CREATE OR REPLACE FUNCTION pgbus_end_concurrent_waits() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
@@ -72,17 +66,6 @@ class Migration(OnlineMigration):
         ("pgbus", "0026_compensations"),
     ]
 
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_concurrent_waits",
-            "key IS NOT NULL AND (job_id, delivery) IN "
-            "(SELECT id, delivery FROM pgbus_delayed UNION ALL SELECT id, delivery FROM pgbus_blocked_executions)",
-            "concurrent waits of workflows for messages or child jobs",
-            FINISH_JOBS,
-            label="job_id",
-        )
-    ]
-
     operations = [
         RepeatableCreateModel(
             name="ConcurrentWait",
@@ -137,12 +120,15 @@ class Migration(OnlineMigration):
         migrations.RunSQL(
             [END_CONCURRENT_WAITS],
             [
-                "DROP TRIGGER pgbus_end_concurrent_waits ON pgbus_workflow_waits",
-                "DROP FUNCTION pgbus_end_concurrent_waits",
+                "DROP TRIGGER IF EXISTS pgbus_end_concurrent_waits ON pgbus_workflow_waits",
+                "DROP FUNCTION IF EXISTS pgbus_end_concurrent_waits",
             ],
         ),
         migrations.RunSQL(
             [REDIRECT_WAIT],
-            ["DROP TRIGGER pgbus_redirect_wait ON pgbus_workflow_messages", "DROP FUNCTION pgbus_redirect_wait"],
+            [
+                "DROP TRIGGER IF EXISTS pgbus_redirect_wait ON pgbus_workflow_messages",
+                "DROP FUNCTION IF EXISTS pgbus_redirect_wait",
+            ],
         ),
     ]

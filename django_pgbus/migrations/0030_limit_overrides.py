@@ -3,7 +3,7 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import FINISH_JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 # Workers of 0.2.0 ignore overrides. If one claims a job of a paused key, the job is parked for a newer worker, as in 0024.
 CHECK_PAUSES = """
@@ -46,24 +46,6 @@ EXECUTE FUNCTION pgbus_check_pauses();
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0029_index_of_rate_limited_jobs"),
-    ]
-
-    rollback_guards = [
-        # The keys are not named, because they may contain secrets.
-        RollbackGuard(
-            "pgbus_limit_overrides",
-            "true",
-            "overridden or paused limits",
-            "Older code would apply the declared limits. Restore them with set_concurrency_limit(key, None) and "
-            "set_rate_limit(key, None), or on the Locks page.",
-        ),
-        RollbackGuard(
-            "pgbus_blocked_executions",
-            "waits_for = 'feature' AND right(key, 11) = ': overrides'",
-            "jobs that were kept from an older worker while their key was paused",
-            FINISH_JOBS,
-            lock="pgbus_messages",
-        ),
     ]
 
     operations = [

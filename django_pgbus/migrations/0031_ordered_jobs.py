@@ -6,9 +6,7 @@ The new column has a constant default, so the table is not rewritten.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RepeatableAddField, RollbackGuard
-
-IS_ORDERED = """constraints::text ~ '^[[][[][^]]*"ordered"'"""
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField
 
 # An ordered job keeps its slot until it has ended or waits for a slot again. The job is looked up in one statement, which
 # cannot miss it while it moves between tables. It is not running, so its slot needs no lease.
@@ -89,15 +87,11 @@ class Migration(OnlineMigration):
         ("pgbus", "0030_limit_overrides"),
     ]
 
-    rollback_guards = [
-        RollbackGuard(JOBS, IS_ORDERED, "ordered jobs or dead letters", FINISH_JOBS, lock="pgbus_blocked_executions")
-    ]
-
     operations = [
-        migrations.RunSQL([KEEP_LETTER], ["DROP FUNCTION pgbus_keep_halting_letter CASCADE"]),
+        migrations.RunSQL([KEEP_LETTER], ["DROP FUNCTION IF EXISTS pgbus_keep_halting_letter CASCADE"]),
         RepeatableAddField(
             model_name="slot", name="ordered", field=models.BooleanField(db_default=False, editable=False)
         ),
-        migrations.RunSQL([KEEP_SLOT], ["DROP FUNCTION pgbus_keep_ordered_slot CASCADE"]),
-        migrations.RunSQL([CHECK_ORDER], ["DROP FUNCTION pgbus_check_order CASCADE"]),
+        migrations.RunSQL([KEEP_SLOT], ["DROP FUNCTION IF EXISTS pgbus_keep_ordered_slot CASCADE"]),
+        migrations.RunSQL([CHECK_ORDER], ["DROP FUNCTION IF EXISTS pgbus_check_order CASCADE"]),
     ]

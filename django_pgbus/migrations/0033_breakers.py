@@ -3,23 +3,12 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0032_index_of_turns"),
-    ]
-
-    rollback_guards = [
-        # Older workers neither run nor release these jobs.
-        RollbackGuard(
-            JOBS,
-            """CASE WHEN json_typeof(constraints) = 'array' THEN strpos((constraints -> 0)::text, '"breaker"') > 0 END""",
-            "jobs or dead letters with a circuit breaker",
-            FINISH_JOBS,
-            lock="pgbus_breakers",
-        ),
     ]
 
     operations = [

@@ -2,7 +2,7 @@
 Let streams survive a restore, `pg_upgrade` and a renamed schema.
 
 Cursors get an anchor, and the functions for runtime roles create tables that `pg_restore --clean` can drop. The tables of
-existing streams are converted after every `migrate` (streams/layout.py), since older workers may still create more.
+existing streams are converted by 0053.
 """
 
 from importlib import import_module

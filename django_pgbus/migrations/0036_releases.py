@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField, RepeatableCreateModel, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField, RepeatableCreateModel
 from django_pgbus.queues.models import ClockTimestamp
 
 
@@ -11,16 +11,6 @@ class Migration(OnlineMigration):
 
     dependencies = [
         ("pgbus", "0035_movable_streams"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(
-            "pgbus_blocked_executions",
-            "waits_for = 'feature' AND key ~ '=[^:]*=[^:]*$'",
-            "jobs that wait for newer code of the project",
-            "Start a worker that has their code, or discard them.",
-            lock="pgbus_messages",
-        )
     ]
 
     operations = [

@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration
 
 HAS_FLAG = """constraints::text ~ '"on_failure_pending": true'"""
 
@@ -13,15 +13,6 @@ class Migration(OnlineMigration):
 
     dependencies = [
         ("pgbus", "0042_index_of_parked_queues"),
-    ]
-
-    rollback_guards = [
-        RollbackGuard(
-            JOBS,
-            """constraints::text ~ '^[[][[][^]]*"on-failure"'""",
-            "jobs or dead letters with an on_failure task",
-            FINISH_JOBS,
-        )
     ]
 
     operations = [

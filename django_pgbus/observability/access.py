@@ -9,6 +9,7 @@ from typing import Final
 from django.http import HttpRequest
 
 from django_pgbus.conf import get_settings
+from django_pgbus.postgres.tenants import serves_tenant
 
 VIEW_PERMISSION: Final = "pgbus.view_worker"  # Superusers have this permission implicitly.
 
@@ -29,6 +30,8 @@ def access(request: HttpRequest) -> Access:
     user = getattr(request, "user", None)  # A project without AuthenticationMiddleware has no user.
     if user is None or not user.is_authenticated:
         return Access.UNAUTHENTICATED
+    if serves_tenant():  # A tenant grants its own permissions, but the metrics cover all tenants.
+        return Access.FORBIDDEN
     if user.is_active and user.is_staff and user.has_perm(VIEW_PERMISSION):
         return Access.GRANTED
     return Access.FORBIDDEN

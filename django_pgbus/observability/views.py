@@ -23,6 +23,7 @@ from django_pgbus.observability.demand import measure
 from django_pgbus.observability.metrics import scrape
 from django_pgbus.observability.readiness import check_readiness
 from django_pgbus.observability.snapshot import open_snapshot
+from django_pgbus.postgres.tenants import serves_tenant
 
 View = Callable[[HttpRequest], HttpResponse]
 
@@ -59,7 +60,8 @@ def _refusal(request: HttpRequest) -> HttpResponse | None:
             refusal["WWW-Authenticate"] = 'Bearer realm="pgbus"'
             return refusal
         case Access.FORBIDDEN:
-            return HttpResponse("You must be a staff user with permission to view workers.\n", PLAIN_TEXT, status=403)
+            who = "a staff user of the public schema" if serves_tenant() else "a staff user"
+            return HttpResponse(f"You must be {who} with permission to view workers.\n", PLAIN_TEXT, status=403)
     return None
 
 

@@ -35,9 +35,7 @@ class Calm(list[Any]):
 
     A busy producer sends an ordinary notification instead, and for only some of its jobs; see `queues/wake.py`.
 
-    A calm payload is marked by a space at its end. An extra item in the list would not do, because older workers ignore a
-    list of another length, whereas their JSON parser skips the space. Older producers never add the space, which is
-    right, because they may skip notifications.
+    A calm payload is marked by a space at its end, which a JSON parser skips. Both kinds thus have the same items.
     """
 
     __slots__ = ()

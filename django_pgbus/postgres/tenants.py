@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from django.conf import settings
+from django.db import connections
 
 from django_pgbus.postgres.statement import Statement
 
@@ -33,6 +34,11 @@ def has_tenants(connection: Any) -> bool:
 def in_tenant_schema(connection: Any) -> bool:
     """Return whether a tenant is selected on the connection. The pgbus tables belong in the public schema only."""
     return has_tenants(connection) and connection.schema_name != public_schema()
+
+
+def serves_tenant() -> bool:
+    """Return whether this thread works for a tenant, as it does in a request on a tenant's domain."""
+    return any(map(in_tenant_schema, connections.all(initialized_only=True)))
 
 
 def selection(connection: Any) -> tuple[Any, bool]:

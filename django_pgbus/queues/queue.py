@@ -23,10 +23,7 @@ MAX_TIMED_PAUSE: Final = timedelta(days=366)  # how far ahead the end of a timed
 RESERVED_CHARACTERS: Final = frozenset("*,;:!")
 CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 
-# The next two messages are stored in a job's error history, in place of a traceback, when its run is cut short.
-SLOT_RELEASED_MESSAGE: Final = (
-    "An operator released the job's concurrency slot during this attempt, so the job was requeued."
-)
+# This is stored in a job's error history, in place of a traceback, when its run is cut short.
 WORKER_LOST_MESSAGE: Final = "The worker process exited or stopped responding during this attempt."
 
 

@@ -23,6 +23,21 @@ class Declaration(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Renaming:
+    """
+    How to notice the rename of something that would repeat work under a new name. See `lookalikes.py`.
+
+    active: reads the declarations whose work a new one could repeat, by name, whichever service they belong to.
+    traits: takes a name and its declaration. Two declarations look alike if they share one of the returned values.
+    option: takes an old name, and returns the option with which a declaration keeps it.
+    """
+
+    active: Callable[[], Mapping[str, Declaration]]
+    traits: Callable[[str, Declaration], set[tuple[str, ...]]]
+    option: Callable[[str], str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Kind:
     """
     One kind of declaration, such as tasks.
@@ -30,9 +45,10 @@ class Kind:
     declared: returns what this process has imported, by name.
     resolve: takes a name that another release declares, with its declaration if that is known. It returns the name that
         this code has for the same thing, or None. It may import modules, and must not raise.
-    stored: returns further names to resolve. pgbus before 0.4.0 recorded no releases, but may have stored such names.
+    stored: returns further names to resolve: those in the kind's own tables, even if no stored release declares them.
     handles: returns whether a declaration with these terms covers a detail of a job, such as its topic. See `needs.py`.
     allows_late_alias: whether only workers store anything under a first name, so that it can change until one has run.
+    renaming: None if a new name repeats no work.
     """
 
     name: str
@@ -41,3 +57,4 @@ class Kind:
     stored: Callable[[], Iterable[str]] = tuple
     handles: Callable[[Terms, str], bool] = lambda terms, detail: True
     allows_late_alias: bool = False
+    renaming: Renaming | None = None

@@ -20,8 +20,9 @@ from typing import Any, Final, NamedTuple
 from django.apps import apps
 
 from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.releases import known, sql
+from django_pgbus.releases import known, lookalikes, sql
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.releases.renames import Declared
 
 # Both `migrate` and workers import these modules of each app, whatever else they import.
@@ -40,6 +41,10 @@ class _Row(NamedTuple):
 
 class _Worker:
     stored_row: _Row | None = None
+
+
+class _Found:
+    lookalikes: Sequence[Lookalike] = ()  # those of the code that this process has described last
 
 
 def fingerprint() -> str | None:
@@ -62,16 +67,41 @@ def store_for_migrate(kinds: Iterable[Kind]) -> None:
     known.view(fresh=True)  # The cached view lacks this release.
 
 
+def is_held_back(kind: Kind, name: str) -> bool:
+    """Return whether the release that this process has stored leaves out a declaration, as a likely rename."""
+    return any(found.is_held_back and (found.kind, found.new) == (kind.name, name) for found in _Found.lookalikes)
+
+
+def rename_warnings() -> list[str]:
+    """Return a text about each likely rename in the release that this process has stored."""
+    return [
+        f"Skipped {found.new}. {found.explain()}" if found.is_held_back else found.explain()
+        for found in _Found.lookalikes
+    ]
+
+
+def find_lookalikes(kinds: Iterable[Kind], view: known.View) -> list[Lookalike]:
+    """Return the likely renames in this code, without storing anything. Locks: none."""
+    return [found for kind in kinds if kind.renaming for found in lookalikes.find(kind, declarations(kind, view), view)]
+
+
 def forget() -> None:
     """Make this process one that has stored no release."""
     _Worker.stored_row = None
+    _Found.lookalikes = ()
     known.note_own(None)
 
 
 def _describe(kinds: Iterable[Kind]) -> _Row:
     view = known.view(fresh=True)
     app_names = sorted(config.name for config in apps.get_app_configs())
-    by_kind = {kind.name: declarations(kind, view) for kind in kinds}
+    by_kind = {}
+    found = []
+    for kind in kinds:
+        by_kind[kind.name] = declarations(kind, view)
+        found += lookalikes.find(kind, by_kind[kind.name], view)
+    lookalikes.hold_back(found, by_kind)
+    _Found.lookalikes = found
     return _Row(
         fingerprint=_hash([app_names, by_kind]),
         core=_core_hash(app_names, by_kind),
@@ -115,7 +145,7 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
 
 def _find_aliases(kind: Kind, view: known.View) -> dict[str, list[str]]:
     """Look up the stored names that this code does not declare. Return those that lead somewhere, by their new name."""
-    # Versions of pgbus before 0.4.0 stored names without a declaration.
+    # A stored name that no release declares has no declaration.
     stored: dict[str, Declaration | None] = dict.fromkeys(kind.stored())
     stored.update(view.names(kind.name))
     own_names = kind.declared().keys()
@@ -182,8 +212,8 @@ def _is_late_alias(kind: Kind, view: known.View, name: str, alias: str) -> bool:
     """
     Return whether `alias` can still become the first name of `name`, although a release has stored `name` without it.
 
-    Say a handler is moved without an alias. `migrate` stores the release and warns, and the developer adds the alias. The
-    first name may still change, provided that workers have run the old name and none has run the new one on its own.
+    Say a handler's app is renamed without an alias. `migrate` stores the release and warns, and the developer adds one.
+    The first name may still change, provided that workers have run the old name and none has run the new one on its own.
     """
     if not kind.allows_late_alias:  # Processes other than workers may already have stored something under the new name.
         return False

@@ -145,7 +145,7 @@ def sample_of(group: EntryGroup) -> tuple[int | None, str]:
 
     # The payload tells which values to mask. Only a dead letter has its own copy, so others are read from the stream's log.
     payload = row.payload
-    if payload is None and code.sensitive and row.may_read_log:
+    if payload is None and row.may_read_log:
         payload = stats.payloads(row.stream_id, [group.sample_id], MAX_PREVIEWED_BYTES).get(group.sample_id)
     contents = Contents(code, payload)
     return row.position, message_in(contents.text(row.traceback), group.exception)

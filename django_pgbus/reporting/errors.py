@@ -279,8 +279,7 @@ def _masked_tracebacks(*, dead_ids: list[int], retrying_ids: list[int]) -> dict[
     code_by_id = {job.id: codes.of(job.task, job.topic, job.event_id) for job in jobs}
 
     # A payload is needed only to learn the values of its sensitive arguments.
-    sensitive_ids = [id for id, code in code_by_id.items() if code.sensitive]
-    payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=sensitive_ids)) if sensitive_ids else {}
+    payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=list(code_by_id))) if jobs else {}
     return {job.id: Contents(code_by_id[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
 
 

@@ -16,7 +16,7 @@ from django_pgbus.joblogs.reading import RunLog, logs_of
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job.steps import all_secrets, step_secrets
-from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.masking import MASK, credentials_in
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links
@@ -77,7 +77,7 @@ def _scrubber(view: JobView) -> Callable[[str], str]:
     result = getattr(view.job, "result", None)
     if result and links.hides_result(view.job.payload):  # The next link of its chain takes it as a sensitive argument.
         secrets.append(decode_result(result))
-    return Scrubber(secrets)
+    return Scrubber([*secrets, *credentials_in(result or "", view.code.readable)])
 
 
 def _text(log: RunLog) -> str:

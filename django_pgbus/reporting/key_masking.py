@@ -2,8 +2,8 @@
 Mask sensitive arguments in the names of a job's keys, such as "login-********".
 
 A job's `constraints` column is JSON with its *rules*, such as a uniqueness key and a concurrency limit. Each has a `key`,
-and a `name` to show instead. A job stores the masked name when it is enqueued. Jobs enqueued by version 0.1.0, or before
-their task declared the argument sensitive, have no masked name. This module computes it from their arguments.
+and a `name` to show instead. A job stores the masked name when it is enqueued. A stored job can lack one, for example if
+its task declared the argument sensitive only later. This module computes the name from the job's arguments.
 """
 
 from __future__ import annotations

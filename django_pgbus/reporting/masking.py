@@ -14,13 +14,14 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, Final, Literal
 from uuid import UUID
 
 from django_pgbus.conf import get_settings
+from django_pgbus.events import declarations as event_declarations
 from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
@@ -31,11 +32,13 @@ from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.reporting import external, job_sql
 from django_pgbus.reporting.formatting import as_json, aware
 from django_pgbus.reprs import escaped
+from django_pgbus.streams import declarations as stream_declarations
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
+from django_pgbus.tasks.credentials import may_hold_credentials
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked, secrets_of
-from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.policy import policy_of, readable_of, sensitive_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import with_options
 
@@ -60,7 +63,7 @@ class Code:
 
     kind: Literal["task", "handler", "entry"]
     imported: Any  # None if the import failed
-    shared_keys: tuple[str, ...] = ()  # All groups of a stream read one payload, so each hides the others' secrets too.
+    shared_keys: tuple[str, ...] = ()  # what the other readers of its event or stream declare sensitive
 
     @property
     def sensitive(self) -> tuple[str, ...]:
@@ -71,6 +74,16 @@ class Code:
             return policy_of(self.imported).sensitive
         names: tuple[str, ...] = self.imported.policy.sensitive if self.kind == "handler" else self.imported.sensitive
         return (*names, *self.shared_keys)
+
+    @property
+    def readable(self) -> tuple[str, ...]:
+        """Return the names that the code wants shown although they look like those of credentials."""
+        if self.imported is None:
+            return ()
+        if self.kind == "task":
+            return readable_of(self.imported)
+        names: tuple[str, ...] = self.imported.policy.readable if self.kind == "handler" else self.imported.readable
+        return names
 
     @property
     def parameters(self) -> list[str]:
@@ -86,8 +99,8 @@ class Code:
         return self.imported is not None
 
     @property
-    def has_no_secrets(self) -> bool:
-        """Return whether text is safe to show and search as stored. Code that cannot be imported may declare anything."""
+    def declares_no_secrets(self) -> bool:
+        """Return whether only a payload's keys can make a value sensitive. Missing code may declare anything."""
         return self.imported is not None and not self.sensitive
 
     @property
@@ -115,7 +128,15 @@ class MaskedPayload:
 
 
 class Codes(dict[str, Code]):
-    """A cache for `code_at()`, since a failed import is slow. `scan_sql.CANDIDATES` computes the same keys."""
+    """
+    A cache for `code_at()`, since a failed import is slow. `scan_sql.CANDIDATES` computes the same keys.
+
+    A handler is cached once for all topics, so the cached one has the sensitive keys of every topic.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._keys_of_topic = cache(event_declarations.sensitive_keys)
 
     def of(self, path: str, topic: str | None, event_id: UUID | None) -> Code:
         """Return the code that a job runs, given its `task`, `topic` and `event_id` columns."""
@@ -126,18 +147,27 @@ class Codes(dict[str, Code]):
         else:
             key = path
         if key not in self:
-            self[key] = code_at(path, topic, event_id)
-        return self[key]
+            self[key] = _code_for_any_topic(path, topic, event_id)
+        code = self[key]
+        if code.kind == "handler" and code.shared_keys:
+            return replace(code, shared_keys=self._keys_of_topic(topic))
+        return code
 
 
 def code_at(path: str, topic: str | None, event_id: UUID | None) -> Code:
     """Import the code of a job, given its `task`, `topic` and `event_id` columns."""
+    return Codes().of(path, topic, event_id)
+
+
+def _code_for_any_topic(path: str, topic: str | None, event_id: UUID | None) -> Code:
+    if topic is None and event_id is None:  # An event that was inserted without `publish` may lack a topic.
+        return Code("task", task_at(path))
+
+    stream_declarations.import_groups()  # This imports the other readers, including the handlers of events.
     if topic is not None and kind_of(topic) == "entry":
         stream, _, group = topic.partition("/")
-        return Code("entry", consumer_of(stream, group, path))
-    if topic is not None or event_id is not None:  # An event that was inserted without `publish` may lack a topic.
-        return Code("handler", handler_at(path))
-    return Code("task", task_at(path))
+        return Code("entry", consumer_of(stream, group, path), stream_declarations.sensitive_keys(stream))
+    return Code("handler", handler_at(path), event_declarations.sensitive_keys(topic=None))
 
 
 def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
@@ -148,8 +178,8 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
         if code.kind == "task":
             return _masked_call(code.imported, payload)
         if code.kind == "handler":
-            return masked_event(payload, code.sensitive)
-        return _masked_entry(payload, code.sensitive)
+            return masked_event(payload, code.sensitive, code.readable)
+        return _masked_entry(payload, code.sensitive, code.readable)
     except UNREADABLE:
         return None
 
@@ -163,25 +193,35 @@ def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     if foreign_job and foreign_job.shown_arguments:
         args = []
         kwargs = foreign_job.shown_arguments
+        if not options_in(payload).sensitive:  # The sender has not chosen these texts, so they may quote credentials.
+            kwargs = {
+                name: MASK if sensitive_of(task) or may_hold_credentials(str(text)) else text
+                for name, text in kwargs.items()
+            }
 
-    secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
-    return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
+    may_have_secrets = sensitive_of(task) or may_hold_credentials(payload)
+    secrets = secrets_of(task, *decode_leniently(payload)) if may_have_secrets else []
+    credentials = masking.credentials_in(payload, readable_of(task))
+    return MaskedPayload(masking.without_quotes({"args": args, "kwargs": kwargs}, credentials), secrets)
 
 
-def masked_event(payload: str, sensitive: tuple[str, ...]) -> MaskedPayload:
+def masked_event(payload: str, sensitive: tuple[str, ...], readable: tuple[str, ...]) -> MaskedPayload:
     """Decode an event and mask the values of the `sensitive` keys. Raises one of `UNREADABLE` if it is malformed."""
     body, headers = running.decode_event(payload, typed=False)
     document = {
-        "payload": masking.masked_by_key(body, sensitive),
-        "headers": masking.masked_by_key(dict(headers), sensitive),
+        "payload": masking.for_display(body, sensitive, readable),
+        "headers": masking.for_display(dict(headers), sensitive, readable),
     }
-    secrets = masking.secrets_in(list(running.decode_event_leniently(payload)), sensitive) if sensitive else []
+    typed_body, typed_headers = running.decode_event_leniently(payload)
+    secrets = masking.secrets_in([typed_body, dict(typed_headers)], sensitive, readable)
     return MaskedPayload(document, secrets)
 
 
-def _masked_entry(payload: str, sensitive: tuple[str, ...]) -> MaskedPayload:
+def _masked_entry(payload: str, sensitive: tuple[str, ...], readable: tuple[str, ...]) -> MaskedPayload:
     document = json.loads(payload)
-    return MaskedPayload(masking.masked_by_key(document, sensitive), masking.secrets_in(document, sensitive))
+    return MaskedPayload(
+        masking.for_display(document, sensitive, readable), masking.secrets_in(document, sensitive, readable)
+    )
 
 
 def arguments_of(code: Code, payload: MaskedPayload) -> tuple[list[Any], dict[str, Any]]:
@@ -229,7 +269,7 @@ class Contents:
         self.secrets: list[Any] | None = None
         if self._masked:
             self.secrets = self._masked.secrets
-        elif code.has_no_secrets:
+        elif code.declares_no_secrets:
             self.secrets = []
 
     @cached_property

@@ -325,8 +325,8 @@ def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
     classes if the code cannot be imported (`hidden`). It returns every other job, for Python to mask and then search.
     """
     return {
-        "plain": [key for key, code in codes.items() if code.has_no_secrets],
-        "parameters": [_searchable_parameters(code) for code in codes.values() if code.has_no_secrets],
+        "plain": [key for key, code in codes.items() if code.declares_no_secrets],
+        "parameters": [_searchable_parameters(code) for code in codes.values() if code.declares_no_secrets],
         "hidden": [key for key, code in codes.items() if not code.importable],
     }
 

@@ -15,6 +15,7 @@ A job's `errors` is a JSON array of its failed attempts. Its
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PARKED_BY_QUEUE
+from django_pgbus.tasks.credentials import QUOTED_NAME_PATTERN
 
 _TABLES = {
     "line": "pgbus_messages",
@@ -251,12 +252,13 @@ _SEARCHED_MESSAGE_KEYS = """
 
 # For a job whose code declares nothing sensitive: whether its names, keys, errors and arguments match all `patterns`.
 # Two kinds of jobs pass unchecked, so that Python decides. One has \u escapes in its JSON, which the patterns would miss and
-# which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
+# which can make the JSON operators fail. The other has sensitive values of its own, by its options or its keys.
 # A payload does not name its positional arguments, so the code's `parameters` ("order_id= user= ") are searched as well.
 _JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT = rf"""
     CASE
         WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
-             OR strpos(job.payload::text, '"sensitive":') > 0 THEN true
+             OR strpos(job.payload::text, '"sensitive":') > 0
+             OR job.payload::text ~* '{QUOTED_NAME_PATTERN}' THEN true
         ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
                     (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],
                     {_SEARCHED_PAYLOAD},

@@ -2,7 +2,8 @@
 Decide whether a job contains the search text.
 
 The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip (*preselect*) jobs by
-their stored JSON, but only if their task or handler declares nothing sensitive. All other jobs are fetched and masked,
+their stored JSON, but only if their task or handler declares nothing sensitive and no key is named like a credential.
+All other jobs are fetched and masked,
 whatever the text is. Otherwise the speed of a search could reveal whether the text occurs in a secret.
 
 A *term* is the whole search text or one of its words. Its *readings* are the stored texts that it may stand for, such as a
@@ -125,7 +126,7 @@ def _searchable_parts(job: Any, code: Code) -> Iterator[Part]:
         yield from _arguments(code, payload)
         if code.kind == "handler":
             yield from _event_id_and_headers(job.payload, payload)
-    elif code.has_no_secrets:  # The payload is malformed, but the keys and errors are safe to search.
+    elif code.declares_no_secrets:  # The payload is malformed, but the keys and errors are safe to search.
         secrets = []
     else:
         return  # The secrets are unknown, and the keys and error messages may quote them.

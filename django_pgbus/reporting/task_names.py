@@ -1,8 +1,8 @@
 """
 Find the names under which jobs are stored, given a name that an operator knows.
 
-A task's jobs are stored under its dotted path. An event handler's jobs are stored under the name that it had when the event
-was published, and a stream handler's under the path that it had when the entry was routed.
+A task's jobs are stored under the path that it had at the enqueue. An event handler's jobs are stored under the name that it
+had when the event was published, and a stream handler's under the path that it had when the entry was routed.
 
 The operator's text is only compared with declared names. It is never imported. Each *version* of the code has its own
 declarations: that of this process, and each release that is recorded in the database, which `known.view()` reads.
@@ -24,14 +24,14 @@ Paths = Mapping[str, str]  # The dotted paths in one version of the code, by han
 
 
 def stored_names(text: str) -> list[str]:
-    """Return `text` and, if it is a handler's name or path, that handler's other names. Return [] for an empty text."""
+    """Return `text` and the other names of the task or handler that it names. Return [] for an empty text."""
     if not text:
         return []
     autodiscover(send_signal=False)  # Tasks and handlers are declared only once the apps' modules are imported.
     view = known.view()
     task_paths = {*task_modules, *view.names("task")}
-    if text in task_paths:  # A task has no other names.
-        return [text]
+    if text in task_paths:
+        return sorted({text} | _other_task_paths(text, view))
 
     # A function may have been a handler in one release and a task in another. The task's jobs are not the handler's.
     handler_aliases = _event_handler_names(text, view) | _stream_handler_paths(text, view)
@@ -48,6 +48,14 @@ def declared_names() -> set[str]:
     for paths in _stream_handlers(view):
         names.update(paths.values())
     return names
+
+
+def _other_task_paths(path: str, view: known.View) -> set[str]:
+    """Return the paths that the task at `path` had before or after a rename. Another task may have taken one of them."""
+    first_name = view.identity("task", path).traced_first_name
+    paths = {name for name, identity in view.identities("task").items() if identity.traced_first_name == first_name}
+    versions = (release.declared("task") for release in view.releases)
+    return paths - next((tasks.keys() for tasks in versions if path in tasks), set())
 
 
 def _event_handler_names(text: str, view: known.View) -> set[str]:

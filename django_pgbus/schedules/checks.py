@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from django.core.checks import CheckMessage, Warning
+from django.core.checks import CheckMessage, Error, Warning
 
 from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
@@ -24,23 +24,23 @@ DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
 
 
 def check_recurring() -> Iterator[CheckMessage]:
-    """Yield a warning for each @recurring task that workers could not enqueue."""
+    """Yield an error for each @recurring task that workers could not enqueue."""
     for name, declaration in sorted(registry.declarations.items()):
         if declaration.task is None:  # It is an entry of `beat_schedule`, which the support for Celery checks.
             continue
         try:
             checked_path(declaration.task)
         except InvalidTask as error:
-            yield Warning(
+            yield Error(
                 f"The schedule {name!r} cannot fire. {error}",
                 hint="Define the task at the top level of a module, with @recurring directly above @task.",
-                id="pgbus.W013",
+                id="pgbus.E027",
             )
         if backend := _describe_unsuitable_backend(declaration.task):
-            yield Warning(
+            yield Error(
                 f"The schedule {name!r} cannot fire: its task needs PgbusBackend, but uses {backend}.",
                 hint="Set the task's backend to an alias in TASKS that uses django_pgbus.PgbusBackend.",
-                id="pgbus.W012",
+                id="pgbus.E026",
             )
 
 

@@ -11,7 +11,7 @@ like a lease, and each row lists the versions that declare it as it is stored. T
 
 The schedule of a renamed task keeps its row, so the rename is a change like any other (see declarations.py).
 
-Versions decide who fires a schedule, rather than releases, because older workers read only the versions.
+Versions decide who fires a schedule, rather than releases, because workers of 0.10.1 read only the versions.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
-from django_pgbus.schedules.declarations import counts_from, stored_name
+from django_pgbus.schedules.declarations import SCHEDULES, counts_from, stored_name
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.tasks.declarations import is_held_back
 
 LOCK_TIMEOUT: Final = "250ms"
 # How long a schedule may be absent from the running code and still continue where it stopped, as after a deploy with
@@ -74,6 +75,8 @@ class CodeVersion:
         is_complete = retrying(lambda: store.add_version(unchanged_rows, self.fingerprint))
         for definition in changed_definitions:
             try:
+                if is_held_back(SCHEDULES, definition.name):  # Without a row that lists this version, it does not fire.
+                    continue
                 with transaction.atomic(using=database()), bounded():
                     set_lock_timeout(lock_timeout)
                     self._write(definition, may_roll_back=may_roll_back)

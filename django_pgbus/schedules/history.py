@@ -8,7 +8,7 @@ The history also lists the schedule's most recent jobs, its *runs*. The `history
 
     {"periods": [[first, last], ...], "last_job_id": 17, "runs": [[job id, slot, is manual], ...]}
 
-Workers of 0.2.0 do not know this column. They update only the row's `last_slot` and `last_job_id`.
+`last_job_id` is only for workers of 0.10.1. If it differs from the row's, they count all slots up to `last_slot` as fired.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres.values import from_microseconds, microseconds
-from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.timing import Timing
 
 Period = tuple[datetime, datetime]  # Both ends are included.
@@ -39,13 +38,10 @@ class Run(NamedTuple):
     manual: bool = False
 
 
-def read_runs(history: Any, last_job_id: int | None, last_slot: datetime | None) -> list[Run]:
-    """Return the runs in a decoded `history` column, newest first, with a last job that a worker of 0.2.0 has enqueued."""
+def read_runs(history: Any) -> list[Run]:
+    """Return the runs in a decoded `history` column, newest first."""
     stored_runs = history.get("runs", ()) if isinstance(history, dict) else ()
-    runs = [Run(id, from_microseconds(slot), manual) for id, slot, manual in stored_runs]
-    if last_job_id and last_slot and last_job_id not in [run.job_id for run in runs]:
-        runs.insert(0, Run(last_job_id, last_slot))
-    return runs
+    return [Run(id, from_microseconds(slot), manual) for id, slot, manual in stored_runs]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +53,10 @@ class History:
 
     @classmethod
     def of(cls, row: Any) -> History:
-        """Return the history in a row of pgbus_schedules, including what workers of 0.2.0 have fired since it was stored."""
+        """Return the history in a row of pgbus_schedules."""
         column = json.loads(row.history or "{}")
         periods = [(from_microseconds(first), from_microseconds(last)) for first, last in column.get("periods", ())]
-        # Newer workers write the last job's id to both places, so a difference means that a worker of 0.2.0 has fired.
-        if row.last_slot is not None and row.last_job_id != column.get("last_job_id"):
-            periods += _periods_of_old_workers(row, periods)
-        last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
-        return cls(_merge_overlapping(periods), read_runs(column, row.last_job_id, last_slot))
+        return cls(_merge_overlapping(periods), read_runs(column))
 
     def encode(self, *new_runs: Run) -> str:
         """Return the value of the `history` column for a row that gets these new jobs, given oldest first."""
@@ -100,22 +92,6 @@ class History:
         while len(periods) > MAX_PERIODS:
             _close_one_gap(periods, last_fired_slot=last)
         return replace(self, periods=periods)
-
-
-def _periods_of_old_workers(row: Any, known_periods: Sequence[Period]) -> list[Period]:
-    """Assume that workers of 0.2.0 have fired every slot up to `last_slot`, except those that they recorded as missed."""
-    # The next slot is unfired, even if `last_slot` is the later time of a manual run.
-    last = min(from_microseconds(row.last_slot), from_microseconds(row.next_slot) - TICK)
-    # They continued from the end of the latest known period, or else from the schedule's creation.
-    possible_starts = [from_microseconds(row.created_at), *(end for _, end in known_periods)]
-    first = max((start for start in possible_starts if start <= last), default=last)
-    periods = []
-    for skip in reversed(read_skips(row.skips)):
-        if skip.reason == "missed" and first <= skip.first and skip.last < last:
-            periods.append((first, max(first, skip.first - TICK)))
-            first = skip.last + TICK
-    periods.append((first, last))
-    return periods
 
 
 def _close_one_gap(periods: list[Period], last_fired_slot: datetime) -> None:

@@ -76,7 +76,7 @@ def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     ids = [schedule.id for schedule in schedules if schedule.definition.overlap == "skip" and schedule.last_job_id]
     if not ids:
         return {}
-    # A job has no row if the schedule allowed overlaps when it was enqueued, or if a worker of 0.2.0 enqueued it.
+    # A job has no row if the schedule allowed overlaps when it was enqueued.
     sql.ADOPT_JOBS.count(ids=ids, limit=MAX_SEARCHED)
     return dict(sql.UNFINISHED_JOBS.tuples(ids=ids, limit=MAX_ROWS, max_failed=MAX_FAILED))
 

@@ -22,7 +22,6 @@ _ROW = """
            (extract(epoch FROM schedule.removed_at) * 1000000)::bigint AS removed_at,
            (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
            (extract(epoch FROM schedule.last_slot) * 1000000)::bigint AS last_slot,
-           (extract(epoch FROM schedule.created_at) * 1000000)::bigint AS created_at,
            schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error, schedule.tenant"""
 
 NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now")
@@ -110,7 +109,7 @@ _EARLIER_JOBS = " UNION ALL".join(
     map(_JOBS_BEFORE_LAST.format, ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_dead_letters"))
 )
 
-# A schedule's last job is untracked if a worker of 0.2.0 enqueued it, or if the schedule allowed overlaps then. Track that
+# A schedule's last job has no row in pgbus_schedule_jobs if, for example, the schedule allowed overlaps then. Track that
 # job and the schedule's earlier ones. A job does not store its schedule, so those are recognised by their task, and by a
 # payload that has a slot and the schedule's arguments. Another schedule may match too, so a job that is tracked is left out.
 ADOPT_JOBS = Statement(
@@ -273,6 +272,15 @@ FIND = Statement(
     SELECT {_ROW}
     FROM pgbus_schedules AS schedule
     WHERE schedule.name = ANY (%(names)s::text[])
+    """
+)
+
+# Lists those of the named schedules that @recurring declares, and that no sweep has marked as removed.
+IN_CODE = Statement(
+    sql="""
+    SELECT name
+    FROM pgbus_schedules
+    WHERE name = ANY (%(names)s::text[]) AND declared_by IS NOT NULL AND removed_at IS NULL
     """
 )
 

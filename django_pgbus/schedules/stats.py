@@ -112,7 +112,6 @@ def named(name: str) -> list[ScheduleStats]:
 
 def _read(row: Any) -> ScheduleStats:
     is_enabled = row.state in {"active", "failing"}
-    last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
     return ScheduleStats(
         id=row.id,
         definition=store.definition_of(row),
@@ -121,9 +120,9 @@ def _read(row: Any) -> ScheduleStats:
         paused_by=row.paused_by,
         next_slot=from_microseconds(row.next_slot) if is_enabled else None,
         late_seconds=row.late_seconds if is_enabled else 0.0,
-        last_slot=last_slot,
+        last_slot=None if row.last_slot is None else from_microseconds(row.last_slot),
         last_job_id=row.last_job_id,
-        runs=read_runs(json.loads(row.history or "{}"), row.last_job_id, last_slot),
+        runs=read_runs(json.loads(row.history or "{}")),
         skips=read_skips(row.skips),
         error=row.error,
         error_at=None if row.error_at is None else from_microseconds(row.error_at),

@@ -57,9 +57,8 @@ SPLIT_RANGES: Final = {
 }
 # Matches a range such as SAT-SUN or 5-0 in the last field.
 RANGE_TO_SUNDAY: Final = re.compile(r"\b([1-7]|MON|TUE|WED|THU|FRI|SAT)-(?:SUN|0)\b(?=\S*$)", re.IGNORECASE)
-# Precedes the weekday if both it and the day of the month must match, as in "0 0 13 * +5". Workers of 0.2.0 cannot read
-# it, so only `with_both_days()` writes it, for schedules in code, which those workers do not fire.
-AND_WEEKDAY: Final = " +"
+# Matches a plus sign before the last field. In "0 0 13 * +5", both the day of the month and the weekday must match.
+AND_WEEKDAY: Final = re.compile(r"(?<= )\+(?=\S+$)")
 FIELD_SIZES: Final = {"minute": 60, "hour": 24, "day of month": 31, "month": 12, "day of week": 7}
 
 
@@ -106,20 +105,6 @@ class Timing:
     def upcoming(self, after: datetime, limit: int) -> list[datetime]:
         """Return fewer than `limit` run times only if the cron expression matches no further time."""
         return list(islice(self.slots_after(after), limit))
-
-    def with_both_days(self) -> Timing:
-        """
-        Return this timing, limited to the dates that match both the day of the month and the weekday.
-
-        Celery's crontab requires both, whereas cron accepts either. The marker AND_WEEKDAY in the expression records this.
-        """
-        assert self.cron is not None
-        minute, hour, day, month, weekday = self.cron.split()
-        if day.startswith("*") or weekday.startswith("*"):  # Cron then requires both to match anyway.
-            return self
-        timing = replace(self, cron=f"{minute} {hour} {day} {month}{AND_WEEKDAY}{weekday}")
-        timing.next_slot(datetime.now(UTC))  # Raises InvalidSchedule if no time matches.
-        return timing
 
     def means_the_same(self, other: Timing) -> bool:
         """Return whether both timings have the same run times, apart from those in an hour that is skipped or repeated."""
@@ -174,8 +159,8 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
 
 
 def _naive_matches_after(cron: str, start: datetime) -> Iterator[datetime]:
-    matches = CronSim(cron.replace(AND_WEEKDAY, " "), start)
-    if AND_WEEKDAY in cron:
+    matches = CronSim(AND_WEEKDAY.sub("", cron), start)
+    if AND_WEEKDAY.search(cron):
         matches.day_and = True  # cronsim then requires both the day of the month and the weekday to match.
     return matches
 
@@ -256,7 +241,7 @@ def _cron_timing(text: str, zone: str) -> Timing:
     """Return the timing of a cron expression, written with single spaces and with an alias such as @daily expanded."""
     expression = " ".join(text.split())
     expression = ALIASES.get(expression.lower(), expression)
-    # cronsim reads SUN as 0, so it would refuse SAT-SUN. Workers of every release can read the stored SAT-7.
+    # cronsim reads SUN as 0, so it would refuse SAT-SUN. It can read the stored SAT-7.
     if len(expression) <= MAX_CRON_CHARS:
         expression = RANGE_TO_SUNDAY.sub(r"\1-7", expression)
     if problem := _cron_problem(expression):
@@ -283,7 +268,7 @@ def _cron_problem(expression: str) -> str | None:
                     f"the {name} field restarts after {size} values, so a step of {step} is never reached. Use every=."
                 )
     try:
-        next(CronSim(expression, datetime.now(UTC)))
+        next(_naive_matches_after(expression, datetime.now(UTC).replace(tzinfo=None)))
     except CronSimError as error:
         name = str(error).removeprefix("Bad ")  # The message is "Bad minute", for example.
         expected = FIELD_VALUES.get(name, "valid values")

@@ -1,7 +1,7 @@
 """
 What the streams feature does when Django starts, after `migrate` and during `loaddata`.
 
-The app's configuration (`django_pgbus/apps.py`) calls the public functions. The others are signal receivers that make
+The app's configuration (`django_pgbus/apps.py`) calls the public functions. Most others are signal receivers that make
 fixtures loadable, and act only if `raw` is true, which means that Django is saving an object from a fixture. A fixture has
 the rows of streams, groups and cursors, but no entries, because a stream's table is not a model. Its rows may also
 collide with those that `migrate` has just created from the declarations in code.
@@ -13,15 +13,16 @@ from functools import partial
 from typing import Any
 
 from django.db import IntegrityError, connections
-from django.db.models import F, Q
-from django.db.models.signals import post_save, pre_save
+from django.db.models import F, ProtectedError, Q
+from django.db.models.signals import post_save, pre_delete, pre_save
 
 from django_pgbus.conf import database, is_test_run
 from django_pgbus.streams.models import ConsumerGroup, Cursor, StreamLog
 
 
 def ready() -> None:
-    """Connect the receivers for fixtures."""
+    """Connect the receivers."""
+    pre_delete.connect(_protect_running_group, sender=ConsumerGroup, dispatch_uid="pgbus.groups")
     pre_save.connect(_replace_stream, sender=StreamLog, dispatch_uid="pgbus.fixtures")
     post_save.connect(_create_log, sender=StreamLog, dispatch_uid="pgbus.fixtures")
     pre_save.connect(_replace_group, sender=ConsumerGroup, dispatch_uid="pgbus.fixtures")
@@ -31,18 +32,19 @@ def ready() -> None:
 
 def after_migrate(using: str, *, is_flush: bool) -> list[str]:
     """
-    Create the declared streams and groups, update the streams of older releases, and resume those that have moved.
+    Create the declared streams and groups, and resume those that have moved.
 
-    Return a line for `migrate` to print about each new stream and group.
+    Return a line for `migrate` to print about each new stream and group, and each retention that ends.
     """
     from django_pgbus.streams import groups, resuming, stream
 
-    # `flush` sends post_migrate too. It has deleted the rows of all streams, and left nothing to update or resume.
+    # `flush` sends post_migrate too. It has deleted the rows of all streams, and left nothing to resume.
     if is_flush:
         stream.declare_after_flush()
         return []
 
     lines = [f"Created stream {name}." for name in _declare_streams(using)]
+    lines += _end_removed_retentions(using)
 
     # A test database gets no groups here. Each test creates those that it runs, whether or not a `flush` came before it.
     if not is_test_run():
@@ -52,8 +54,6 @@ def after_migrate(using: str, *, is_flush: bool) -> list[str]:
     # continue that a restore has halted, if their streams are intact.
     resuming.anchor_all()
     resuming.resume_all()
-
-    _convert_old_tables(using)
     return lines
 
 
@@ -74,23 +74,37 @@ def _declare_streams(using: str) -> list[str]:
     return new_names
 
 
-def _convert_old_tables(using: str) -> None:
-    """Give the stream tables of old releases the current layout, without blocking appends for long."""
+def _end_removed_retentions(using: str) -> list[str]:
+    """End the retentions that have left the code, and return a line about each, including those that will end later."""
     from django_pgbus.postgres.schema_changes import run_with_retries
-    from django_pgbus.streams import layout
+    from django_pgbus.streams import removed_retention
 
-    for stream_id in layout.outdated():
-        run_step = partial(run_with_retries, connections[using], f"Converting the table pgbus_stream_{stream_id}")
-
-        # convert() returns False while too much is left to index under its lock. Each round indexes one more partition.
-        # `run_step` retries a step that could not get its locks. With `concurrently`, the step runs outside a transaction.
-        while not run_step(partial(layout.convert, stream_id)):
-            run_step(partial(layout.build_index, stream_id), concurrently=True)
+    ended = run_with_retries(connections[using], "Ending the removed retentions", removed_retention.end)
+    return [f"Ended the retention of stream {name}. Its entries are now kept forever." for name in ended] + [
+        f"The retention of stream {name} ends when the older workers have stopped. Its entries are then kept forever."
+        for name in removed_retention.pending()
+    ]
 
 
 def delete_declarations(using: str) -> None:
     """Delete the consumer groups of a kept test database. Its streams stay, since a data migration may have created them."""
     ConsumerGroup.objects.using(using).delete()
+
+
+def _protect_running_group(*, instance: Any, using: str, **kwargs: Any) -> None:
+    """Refuse to delete a group that a worker runs. The worker would create it again, and handle the stream once more."""
+    from django_pgbus.streams import stats_sql
+
+    # A test database is cleaned up whether or not a killed worker has left its row behind.
+    if using != database() or is_test_run():
+        return
+    if worker := stats_sql.WORKER_OF_GROUP.row(group=instance.pk):
+        raise ProtectedError(
+            f"Cannot delete the consumer group {worker.name}, because a worker still runs it ({worker.host}, pid "
+            f"{worker.pid}) and would replay the stream. Remove the group from the code, and wait for its workers to "
+            "stop. To handle entries again, rewind the group.",
+            {instance},
+        )
 
 
 def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:

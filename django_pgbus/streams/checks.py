@@ -5,35 +5,35 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from django.core.checks import CheckMessage, Warning
+from django.core.checks import CheckMessage, Error
 
 from django_pgbus.streams.consumers import consumers, definitions
 from django_pgbus.streams.stream import streams
 
 
 def check_names() -> Iterator[CheckMessage]:
-    """Yield a warning for each handler whose name a later definition has taken."""
+    """Yield an error for each handler whose name a later definition has taken."""
     handler_paths = {consumer.path for consumer in list(consumers.values())}
     for path in sorted(handler_paths):
         if definitions.is_redefined(path):
-            yield Warning(
+            yield Error(
                 f"The stream handler {path} is defined more than once in its module. An earlier definition may not "
                 "run, or may run without the decorators above its @consume.",
                 hint="Give each function its own name and its own group.",
-                id="pgbus.W042",
+                id="pgbus.E042",
             )
 
 
 def check_retention() -> Iterator[CheckMessage]:
-    """Yield a warning for each stream whose retention seems to be given in days, such as `retention=30`."""
+    """Yield an error for each stream whose retention seems to be given in days, such as `retention=30`."""
     for name, stream in sorted(streams.items()):
         # `may_mean_days` says that the retention was given as a small bare number, which pgbus reads as seconds.
         if stream.may_mean_days and stream.retention is not None:
             number = format(stream.retention.total_seconds(), "g")
-            yield Warning(
+            yield Error(
                 f"The retention of the stream {name!r} is {number} seconds, after which its entries can be deleted.",
                 hint=f"Use timedelta(days={number}) if you meant days, or else timedelta(seconds={number}).",
-                id="pgbus.W043",
+                id="pgbus.E043",
             )
 
 

@@ -6,7 +6,8 @@ different ones. A declaration's *terms* are those options, as JSON values. Only 
 release is *running* while a worker runs it, and *awaited* from its `migrate` until its first worker starts.
 
 - A group gets the terms of the release that takes precedence, which is normally the one deployed last.
-- A stream gets the longest retention, because deleted entries do not come back.
+- A stream gets the longest retention, because deleted entries do not come back. `removed_retention.py` ends one that
+  no release declares any more.
 
 A `view` is what this process has read about the stored releases. Besides those in use, the releases *in force* include any
 that ran recently and has not been replaced. A parameter `migrates` is true if the caller is `migrate`.
@@ -14,27 +15,43 @@ that ran recently and has not been replaced. A parameter `migrates` is true if t
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
 
 from django_pgbus.releases import known, own
-from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.releases.kinds import Declaration, Kind, Renaming, Terms
 from django_pgbus.streams import group_sql, logs_sql
 from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
-from django_pgbus.tasks.declarations import all_kinds
+from django_pgbus.tasks.declarations import store_release_of_worker
 from django_pgbus.tasks.lookup import autodiscover, is_worker
 
 # `migrate` creates a new group, and retention keeps the stream's entries for it. If the deploy fails and no worker ever runs
 # the group, retention stops waiting for it after this time.
 MAX_AWAITED: Final = timedelta(days=7)
+MAX_COMPARED_GROUPS: Final = 10_000  # A new group is compared with this many stored ones, to notice a rename.
 
 
 def terms_of(consumer: Consumer) -> Terms:
-    """Return the options that are stored with a group: its handler's path, and whether it has `key` and `route_to`."""
-    return {"handler": consumer.path, "keyed": consumer.key is not None, "routes": consumer.route_to is not None}
+    """Return the options that are stored with a group, and its sensitive keys, which only the release stores."""
+    terms = {"handler": consumer.path, "keyed": consumer.key is not None, "routes": consumer.route_to is not None}
+    return {**terms, "sensitive": sorted(consumer.sensitive)} if consumer.sensitive else terms
+
+
+def sensitive_keys(stream: str) -> tuple[str, ...]:
+    """
+    Return the payload keys that any group of a stream declares sensitive, in this process or in a stored release.
+
+    All of them read the same payloads, so each must hide the others' secrets.
+    """
+    keys = [key for consumer in list(consumers.values()) if consumer.stream == stream for key in consumer.sensitive]
+    for name, declaration in known.recent_view().names(GROUPS.name).items():
+        if name.partition("/")[0] == stream:
+            keys += declaration.terms.get("sensitive", ())
+    return tuple(dict.fromkeys(keys))
 
 
 def _declared_groups() -> dict[str, Declaration]:
@@ -50,16 +67,39 @@ def _declared_streams() -> dict[str, Declaration]:
     """Return the streams for which this process specifies a retention. It is given in seconds, or as None for forever."""
     declared = {}
     for stream in list(streams.values()):  # Copy, because another thread may be declaring a stream.
-        if stream.retention is UNSET:  # No `Stream()` gives one, so this code leaves the stored retention alone.
+        if stream.retention is UNSET:  # No `Stream()` gives one.
             continue
         seconds = None if stream.retention is None else stream.retention.total_seconds()
         declared[stream.name] = Declaration(stream.module, {"retention": seconds})
     return declared
 
 
-GROUPS: Final = Kind(name="group", declared=_declared_groups)
+def _streams_without_retention() -> dict[str, Declaration]:
+    """Return the other streams of this process. They show that `retention=` was removed, and not its whole module."""
+    return {stream.name: Declaration("", {}) for stream in list(streams.values()) if stream.retention is UNSET}
+
+
+def _stored_groups() -> dict[str, Declaration]:
+    rows = group_sql.HANDLERS_OF_GROUPS.rows(limit=MAX_COMPARED_GROUPS)
+    return {row.name: Declaration(row.handler.rpartition(".")[0], {"handler": row.handler}) for row in rows}
+
+
+def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
+    """A renamed group keeps its stream and its handler."""
+    return {(name.partition("/")[0], declaration.terms["handler"])}
+
+
+def _option(name: str) -> str:
+    return f"group={json.dumps(name.partition('/')[2], ensure_ascii=False)}"
+
+
+GROUPS: Final = Kind(
+    name="group", declared=_declared_groups, renaming=Renaming(active=_stored_groups, traits=_traits, option=_option)
+)
 STREAMS: Final = Kind(name="stream", declared=_declared_streams)
-KINDS: Final = (GROUPS, STREAMS)  # `releases/` stores the declarations of these kinds with each release.
+STREAMS_WITHOUT_RETENTION: Final = Kind(name="stream without retention", declared=_streams_without_retention)
+# `releases/` stores the declarations of these kinds with each release.
+KINDS: Final = (GROUPS, STREAMS, STREAMS_WITHOUT_RETENTION)
 
 
 def newer_terms(kind: Kind, name: str) -> Terms | None:
@@ -84,7 +124,7 @@ def newer_terms(kind: Kind, name: str) -> Terms | None:
 
 def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
     """
-    Return whether a release in use declares a longer retention for a stream than this code does.
+    Return whether a release in use declares a longer retention for a stream than this code does, or has removed it.
 
     This code must then not store its own. Only workers and `migrate` take the releases into account. In any other
     process, the result is False.
@@ -98,7 +138,9 @@ def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
 
     view = known.view() if migrates else _view_of_worker()
     longest = _prevailing_declaration(view, STREAMS, name)
-    return longest is not None and _seconds_kept(longest.declaration) > _seconds_kept(own_declaration)
+    if longest is None:
+        return any(_is_removed_by_newer_code(view, found) for found in view.in_force(STREAMS.name, name))
+    return _seconds_kept(longest.declaration) > _seconds_kept(own_declaration)
 
 
 def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[str]:
@@ -111,7 +153,7 @@ def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[s
         if name not in stored_retentions:  # The stream or its table is missing.
             return True
 
-        # UNSET means that this code specifies no retention, and so accepts the stored one.
+        # UNSET means that this code specifies no retention, and so has none to store.
         declared_retention = streams[name].retention if name in streams else UNSET
         if declared_retention is UNSET or declared_retention == stored_retentions[name]:
             return False
@@ -124,9 +166,7 @@ def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[s
 
 def _view_of_worker() -> known.View:
     """Return the stored releases, including that of this worker."""
-    # Another thread stores the worker's release, but it starts together with the stream loop and may not have done so yet.
-    if own.fingerprint() is None:  # The release is not stored yet.
-        own.store_for_worker(all_kinds())
+    store_release_of_worker()
     return known.view()
 
 
@@ -147,14 +187,33 @@ def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.St
     # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases (RUNNING is
     # the only higher state).
     in_use = [found for found in view.in_force(kind.name, name) if found.release.state >= known.State.AWAITED]
-    if not in_use:
-        return None
+    if kind is not STREAMS:
+        return in_use[0] if in_use else None
 
     # For a stream, the longest retention wins instead. The latest `migrate` may come from an old container that has
     # restarted, and entries that its shorter retention deleted would not come back.
-    if kind is STREAMS:
-        return max(in_use, key=lambda found: _seconds_kept(found.declaration))
-    return in_use[0]
+    current = [found for found in in_use if not _is_removed_by_newer_code(view, found)]
+    return max(current, key=lambda found: _seconds_kept(found.declaration), default=None)
+
+
+def _is_removed_by_newer_code(view: known.View, retention: known.StoredDeclaration) -> bool:
+    """Return whether newer code without a retention is in use, so that an old container must not store it again."""
+    return any(
+        other.state >= known.State.AWAITED
+        and other.dates_from > retention.release.dates_from
+        and removes_retention(view, other, retention.release, retention.name)
+        for other in view.releases
+    )
+
+
+def removes_retention(view: known.View, other: known.Release, release: known.Release, stream: str) -> bool:
+    """Return whether `other` is the same service as `release`, and has the stream without the retention of `release`."""
+    if stream not in other.declared(STREAMS_WITHOUT_RETENTION.name):  # Its module may have failed to import.
+        return False
+    is_seen_by_migrate = any(one.is_migrated and stream in one.declared(STREAMS.name) for one in view.releases)
+    if not is_seen_by_migrate and other.worked_at is None:  # The option may be in a module that only workers import.
+        return False
+    return release.is_same_service(other.apps, release.declared(STREAMS.name)[stream].module)
 
 
 def _seconds_kept(stream: Declaration) -> float:

@@ -113,6 +113,17 @@ SET_GROUP_OPTIONS = Statement(
     locks=("stream_groups",),
 )
 
+# Lists the newest groups with the paths of their handlers.
+HANDLERS_OF_GROUPS = Statement(
+    sql="""
+    SELECT streams.name || '/' || groups.name AS name, groups.handler
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
+    ORDER BY groups.id DESC
+    LIMIT %(limit)s::int
+    """
+)
+
 # Lists the groups that no worker has run, and that `migrate` last declared at least `age` ago.
 AWAITED_GROUPS = Statement(
     sql="""

@@ -417,7 +417,7 @@ def index_statements(table: str) -> tuple[str, str]:
     """
     Return the SQL for the unique index that a stream's table has instead of a primary key.
 
-    `pg_restore --clean` cannot drop a primary key that partitions inherit (see `layout.py`).
+    `pg_restore --clean` cannot drop a primary key that partitions inherit.
     """
     # Logical replication identifies rows by the primary key, unless REPLICA IDENTITY names another index.
     return (

@@ -90,6 +90,26 @@ CREATED = Statement(
       AND to_regclass('pgbus_stream_' || id) IS NOT NULL
     """
 )
+# Records that `retention=` has left the code, and clears the stored retention if it is one of the declared `retentions`.
+# It changes no row if that was recorded after `last_declared_at`, because any retention is then an operator's.
+END_RETENTION = Statement(
+    sql="""
+    UPDATE pgbus_streams AS log
+    SET retention = CASE WHEN NOT earlier.is_declared THEN log.retention END,
+        retention_removed_at = statement_timestamp()
+    FROM (
+        SELECT id, (retention = ANY (%(retentions)s::interval[])) IS TRUE AS is_declared
+        FROM pgbus_streams
+        WHERE name = %(name)s::text
+          AND (retention_removed_at IS NULL OR retention_removed_at < %(last_declared_at)s::timestamptz)
+        ORDER BY id
+        FOR NO KEY UPDATE
+    ) AS earlier
+    WHERE log.id = earlier.id
+    RETURNING log.id, earlier.is_declared AS has_ended
+    """,
+    locks=("streams",),
+)
 # Stores a stream's retention. It changes no row if the value is the same, so the row count says whether it changed.
 SET_RETENTION = Statement(
     sql="""
@@ -272,59 +292,6 @@ FAULTS = Statement(
     """
 )
 
-# Lists the streams whose tables an old release has created, and that `layout.py` must convert. Such a stream has a primary
-# key (`key`), or a partition whose column default depends on the sequence (the EXISTS in the WHERE clause). Either keeps
-# `pg_restore --clean` from dropping the stream's objects.
-#
-# - `is_owner`: the current role may alter the table.
-# - `is_referenced`: a view or foreign key of the project depends on the primary key or its index, so that the key cannot be
-#   dropped. The type 'n' selects normal dependencies, as opposed to the key's own parts.
-OUTDATED = Statement(
-    sql="""
-    SELECT log.id, log.name, pg_has_role(parent.relowner, 'USAGE') AS is_owner,
-           EXISTS (
-               SELECT FROM pg_depend AS dependency
-               WHERE dependency.deptype = 'n'
-                 AND (dependency.refclassid, dependency.refobjid)
-                     IN (('pg_constraint'::regclass, key.oid), ('pg_class'::regclass, key.conindid))
-           ) AS is_referenced
-    FROM pgbus_streams AS log
-    JOIN pg_class AS parent ON parent.oid = to_regclass('pgbus_stream_' || log.id)
-    LEFT JOIN pg_constraint AS key ON key.conrelid = parent.oid AND key.conname = parent.relname || '_pkey'
-    WHERE key.oid IS NOT NULL OR EXISTS (
-        SELECT FROM pg_inherits AS inherited
-        JOIN pg_attrdef AS column_default ON column_default.adrelid = inherited.inhrelid
-        JOIN pg_depend AS dependency
-            ON dependency.classid = 'pg_attrdef'::regclass AND dependency.objid = column_default.oid
-        WHERE inherited.inhparent = parent.oid
-          AND dependency.refobjid = to_regclass(parent.relname || '_position')
-    )
-    ORDER BY log.id
-    """
-)
-# Whether a stream's table still has the primary key that old releases created.
-HAS_PRIMARY_KEY = Statement(
-    sql="""
-    SELECT EXISTS (
-        SELECT FROM pg_constraint WHERE conrelid = to_regclass(%(log)s::text) AND conname = %(log)s::text || '_pkey'
-    ) AS has_key
-    """
-)
-# Lists the partitions of a stream with their size. `is_indexed` is true if a partition has a valid unique index of its own,
-# apart from any primary key. The size is NULL, and counts as 0, if the partition has just been dropped.
-PARTITION_INDEXES = Statement(
-    sql="""
-    SELECT substring(child.relname FROM '[0-9]+$')::bigint AS number, coalesce(pg_relation_size(child.oid), 0) AS bytes,
-           EXISTS (
-               SELECT FROM pg_index WHERE indexrelid = to_regclass(child.relname || '_position_idx') AND indisvalid
-           ) AS is_indexed
-    FROM pg_inherits AS inherited
-    JOIN pg_class AS child ON child.oid = inherited.inhrelid
-    WHERE inherited.inhparent = to_regclass(%(log)s::text)
-      AND child.relname ~ ('^' || %(log)s::text || '_p[0-9]+$')
-    ORDER BY number
-    """
-)
 # Lists the publications that will include the future partitions of streams. The view pg_publication_tables cannot tell
 # them from a publication that names single partitions. Such a publication covers all tables, the stream's parent table, or
 # that table's schema. `is_via_root` is true if it publishes changes under the parent's name instead of the partition's.
@@ -550,4 +517,63 @@ TRIM = LogStatement(
     RETURNING position::float8 AS reached
     """,
     locks=("stream_0",),
+)
+# Adds the entries that retention removes to the count of each group that has not handled them. They are either the
+# positions `trimmed`, which this transaction has deleted, or the entries of the first `partitions` partitions, which
+# are about to be detached. Afterwards would be too late, because the group's next claim passes over missing entries.
+#
+# An entry is unhandled if the group has not claimed it, if no worker holds its range, or if it waits for a retry or for
+# its key. A dead letter has its own copy of the payload.
+RECORD_DROPPED = LogStatement(
+    sql="""
+    WITH lost AS MATERIALIZED (
+        SELECT groups.id, unhandled.number, bound.below
+        FROM pgbus_stream_groups AS groups
+        JOIN pgbus_streams AS log ON log.id = groups.stream_id
+        JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
+        CROSS JOIN LATERAL (SELECT %(partitions)s::bigint * log.partition_size AS below) AS bound
+        CROSS JOIN LATERAL (
+            SELECT count(*) AS number
+            FROM (
+                SELECT position
+                FROM pgbus_stream_0
+                WHERE position > cursors.committed AND position >= groups.dropped_below AND position < bound.below
+                UNION ALL
+                SELECT unnest(%(trimmed)s::bigint[])
+            ) AS removed
+            WHERE NOT EXISTS (
+                    SELECT FROM pgbus_stream_routed AS routed
+                    WHERE routed.group_id = groups.id AND routed.position = removed.position
+                )
+              AND (
+                  removed.position > cursors.claimed
+                  OR EXISTS (
+                      SELECT FROM pgbus_stream_leases AS lease
+                      WHERE lease.group_id = groups.id
+                        AND lease.until < statement_timestamp()
+                        AND removed.position > lease.low
+                        AND removed.position <= lease.high
+                  )
+                  OR EXISTS (
+                      SELECT FROM pgbus_stream_exceptions AS exception
+                      WHERE exception.group_id = groups.id
+                        AND exception.position = removed.position
+                        AND exception.status = 'ready'
+                        AND exception.payload IS NULL
+                  )
+              )
+        ) AS unhandled
+        WHERE groups.stream_id = %(stream)s::bigint
+          AND unhandled.number > 0
+        ORDER BY groups.id
+        FOR NO KEY UPDATE OF groups
+    )
+    UPDATE pgbus_stream_groups AS groups
+    SET dropped_entries = groups.dropped_entries + lost.number,
+        dropped_at = statement_timestamp(),
+        dropped_below = greatest(groups.dropped_below, lost.below)
+    FROM lost
+    WHERE groups.id = lost.id
+    """,
+    locks=("stream_groups",),
 )

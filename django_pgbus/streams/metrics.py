@@ -73,6 +73,13 @@ OF_GROUPS: Final = (
         value=lambda group: group.dead,
     ),
     Metric(
+        "pgbus_stream_group_halted_keys",
+        "Keys of the consumer group whose later entries wait for a dead letter.",
+        GROUP_LABELS,
+        bounded=True,
+        value=lambda group: group.halted_keys.count if group.halted_keys else 0,
+    ),
+    Metric(
         "pgbus_stream_group_stalled",
         "1 if the consumer group makes no progress, or has a hanging call or an entry that keeps failing, otherwise 0.",
         GROUP_LABELS,

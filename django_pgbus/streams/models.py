@@ -45,6 +45,8 @@ class StreamLog(models.Model):
     partition_size = models.BigIntegerField(_("partition size"))
     # How long entries are kept. NULL keeps them forever.
     retention = models.DurationField(_("retention period"), null=True)
+    # When `retention=` was last found to have left the code. A retention that is set later is an operator's.
+    retention_removed_at = models.DateTimeField(null=True, editable=False)
     # If true, retention may drop entries that a group has not handled. Only an operator sets this: `Stream()` has no
     # such option.
     drops_unhandled = models.BooleanField(_("retention drops unhandled entries"), db_default=False)
@@ -93,6 +95,11 @@ class ConsumerGroup(models.Model):
     backoff_tries = models.IntegerField(db_default=0, editable=False)
     backoff_reason = models.TextField(db_default="", editable=False)
     resumed_at = models.DateTimeField(null=True, editable=False)  # when the last pause or backoff ended
+    # How many entries retention has removed before the group handled them, and when it last did.
+    dropped_entries = models.BigIntegerField(db_default=0, editable=False)
+    dropped_at = models.DateTimeField(null=True, editable=False)
+    # The partitions below this position are in that count. A partition's removal can take several tries.
+    dropped_below = models.BigIntegerField(db_default=0, editable=False)
 
     class Meta:
         db_table = "pgbus_stream_groups"
@@ -233,6 +240,8 @@ class EntryException(models.Model):
     # While the entry is running, the last sign that its worker makes progress: the time of the claim, or of the last
     # heartbeat before which the worker had ended a call of this group.
     advanced_at = models.DateTimeField(null=True)
+    # Set when the entry becomes a dead letter. If true, the later entries of its key wait until it is retried or discarded.
+    halts_key = models.BooleanField(db_default=False)
 
     class Meta:
         db_table = "pgbus_stream_exceptions"
@@ -248,6 +257,18 @@ class EntryException(models.Model):
                 name="pgbus_stream_exceptions_open",
                 condition=models.Q(status__in=["ready", "running"]),
             ),
+            # The entries for which later ones with the same key wait.
+            models.Index(
+                fields=["group", "key", "position"],
+                name="pgbus_stream_exceptions_order",
+                condition=models.Q(key__isnull=False) & (~models.Q(status="dead") | models.Q(halts_key=True)),
+            ),
+            models.Index(
+                fields=["group", "position"],
+                name="pgbus_stream_exceptions_halts",
+                condition=models.Q(status="dead", halts_key=True),
+            ),
+            # Only the workers of 0.10.1 use this one.
             models.Index(
                 fields=["group", "key", "position"],
                 name="pgbus_stream_exceptions_key",

@@ -19,7 +19,7 @@ In a worker, `bounded()` limits how long a transaction may stay idle, so that a 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -260,7 +260,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     - Through a pooler, or as a role that does not own the table, with a plain DETACH and a short lock timeout. This
       only succeeds while no other transaction is using the table.
 
-    Two processes may call this at the same time. Locks: streams (skipping).
+    Two processes may call this at the same time. Locks: streams (skipping), stream_groups.
     """
     # If another role owns the table, this one can only alter it through that role's SQL functions.
     uses_functions = needs_functions(log_table(stream))
@@ -301,6 +301,11 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     return retrying(transition)
 
 
+def record_dropped(stream: int, *, partitions: int = 0, trimmed: Sequence[int] = ()) -> None:
+    """Count, for each group, its unhandled entries in the first `partitions` partitions or at the `trimmed` positions."""
+    logs_sql.RECORD_DROPPED.of(stream).count(stream=stream, partitions=partitions, trimmed=list(trimmed))
+
+
 def _expired(partition_rows: Iterable[Any], size: int, kept_from: Callable[[], int]) -> list[Any]:
     """Return the partitions whose positions are all below `kept_from()`, but no more than one call may drop."""
     first_kept_number = kept_from() // size
@@ -337,6 +342,7 @@ def _detach_concurrently(stream: int, find_expired: Callable[[], list[Any]]) -> 
             # waits, so it gets the short timeout.
             timeout = SHORT_LOCK_TIMEOUT if row.is_pending else LOCK_TIMEOUT
             with _session_lock_timeout(timeout):
+                record_dropped(stream, partitions=row.number + 1)
                 _detach_as_owner(stream, row, option="CONCURRENTLY")
 
 
@@ -353,8 +359,10 @@ def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], 
             _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
 
 
-def _detach_plainly(stream: int, partition_rows: Iterable[Any], *, uses_functions: bool) -> None:
+def _detach_plainly(stream: int, partition_rows: Sequence[Any], *, uses_functions: bool) -> None:
     """Detach partitions in the current transaction, which blocks the stream's appends until it ends."""
+    if partition_rows:
+        record_dropped(stream, partitions=partition_rows[-1].number + 1)
     for row in partition_rows:
         if uses_functions:  # Another role owns the table.
             logs_sql.DETACH_PARTITION.tuples(stream=stream, number=row.number)

@@ -104,7 +104,7 @@ def anchor_all() -> int:
     """
     Bring the anchors of cursors up to date, and return for how many. Locks: stream_cursors.
 
-    Every claim stores the anchor, but the workers of older releases advance a cursor without it. A cursor whose stream has
+    Every claim stores the anchor, but a stored cursor may have none, or be ahead of it. A cursor whose stream has
     moved is left alone, because its old anchor is the evidence that `resume()` needs.
     """
     anchored = 0

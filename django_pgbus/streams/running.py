@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import inspect
 from dataclasses import replace
+from typing import Any
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.execution.runnable import Invocation, Runnable
@@ -18,9 +19,10 @@ from django_pgbus.formats import payload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.needs import Need
 from django_pgbus.streams.consumers import Consumer, consumers, definitions
+from django_pgbus.streams.declarations import sensitive_keys
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks.lookup import imported
-from django_pgbus.tasks.masking import secrets_in, without
+from django_pgbus.tasks.masking import secrets_in
 from django_pgbus.tasks.policy import Policy
 
 
@@ -49,6 +51,7 @@ class RunnableEntry(Runnable):
             backoff=consumer.backoff,
             timeout=consumer.timeout,
             sensitive=consumer.sensitive,
+            readable=consumer.readable,
             transactional=consumer.transactional,
         )
 
@@ -91,14 +94,17 @@ class RunnableEntry(Runnable):
         # worker of that release. But if no release declares the group, it runs here, with another group's options.
         return Need("group", topic, only_if_declared=True)
 
-    def scrubbed(self, text: str, invocation: Invocation) -> str:
-        """Return `text` with the entry's sensitive values masked."""
-        is_decoded = invocation.result_or_event is not None  # `open()` has stored the entry there, unless it failed.
-        if not is_decoded or not self.policy.sensitive:
-            return text
+    def sensitive_names(self, delivery: Delivery) -> tuple[str, ...]:
+        """The group's own keys count even if it now reads another stream than the job's."""
+        stream, _, _ = (delivery.topic or "").partition("/")
+        return (*self.policy.sensitive, *sensitive_keys(stream))
 
+    def secret_arguments(self, invocation: Invocation) -> list[Any]:
+        """Return the values of the entry's sensitive keys."""
+        if invocation.result_or_event is None:  # `open()` has stored the entry there, unless it failed.
+            return []
         stored = entry_in(invocation.delivery).payload  # Decode again: the handler may have modified the payload.
-        return without(text, secrets_in(stored, self.policy.sensitive))
+        return secrets_in(stored, self.sensitive_names(invocation.delivery), self.policy.readable)
 
 
 def _consumer_for(topic: str | None, declared: list[Consumer]) -> Consumer:
@@ -111,8 +117,8 @@ def _consumer_for(topic: str | None, declared: list[Consumer]) -> Consumer:
     # routes its entries. Any of the groups may be the renamed one, so mask each payload key that one of them masks.
     routing = [consumer for consumer in declared if consumer.route_to is not None]
     fallback = routing[0] if routing else declared[0]
-    sensitive_keys = dict.fromkeys(key for consumer in declared for key in consumer.sensitive)
-    return replace(fallback, sensitive=tuple(sensitive_keys))
+    keys = dict.fromkeys(key for consumer in declared for key in consumer.sensitive)
+    return replace(fallback, sensitive=tuple(keys))
 
 
 def entry_in(delivery: Delivery) -> Entry:

@@ -92,6 +92,21 @@ IS_NOT_BACKING_OFF = """NOT EXISTS (
               SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
           )"""
 
+
+def keeps_place(entry: str) -> str:
+    """
+    Return the condition that later entries with its key wait for the row `entry` of pgbus_stream_exceptions.
+
+    They wait for a retry entry, and for a dead letter that halts its key. This is the condition of the index on the key.
+    """
+    return f"({entry}.status <> 'dead' OR {entry}.halts_key)"
+
+
+def is_halting(entry: str) -> str:
+    """Return the condition that the row `entry` of pgbus_stream_exceptions is a dead letter that halts its key."""
+    return f"({entry}.status = 'dead' AND {entry}.halts_key AND {entry}.key IS NOT NULL)"
+
+
 _HAS_STREAMS = "EXISTS (SELECT FROM pgbus_streams)"
 
 # The conditions under which the sweeps of streams have work, by the name that a sweep refers to. The dispatcher checks

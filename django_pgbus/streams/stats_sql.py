@@ -14,6 +14,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.claiming_sql import WITH_APPENDERS
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import is_halting, keeps_place
 
 # --- streams ----------------------------------------------------------------------------------------------
 
@@ -190,6 +191,36 @@ def _count_with_status(status: str) -> str:
     )"""
 
 
+# The dead letters that halt keys of the row `groups`: their number, and the first one. There is no row if it has none.
+#
+# The payload tells which parts of the key are sensitive. It is NULL if it is too large to read for that.
+_MAX_BYTES_FOR_MASKING = 65_536
+_HALTING = f"""(
+        SELECT first.position, first.key,
+               CASE
+                   WHEN pg_column_size(first.payload) > {_MAX_BYTES_FOR_MASKING} THEN NULL
+                   WHEN octet_length(first.payload::text) <= {_MAX_BYTES_FOR_MASKING} THEN first.payload::text
+               END AS payload,
+               (
+                   SELECT count(*)
+                   FROM (
+                       SELECT FROM pgbus_stream_exceptions AS exception
+                       WHERE exception.group_id = groups.id AND {is_halting("exception")}
+                       ORDER BY exception.position
+                       LIMIT %(limit)s::int + 1
+                   ) AS counted
+               ) AS number
+        FROM (
+            SELECT exception.position, exception.key, exception.payload
+            FROM pgbus_stream_exceptions AS exception
+            WHERE exception.group_id = groups.id AND {is_halting("exception")}
+            ORDER BY exception.position
+            LIMIT 1
+        ) AS first
+    )"""
+_HALTING_COLUMNS = """halting.number AS halted_keys, halting.position AS halting_position, halting.key AS halted_key,
+           halting.payload AS halting_payload"""
+
 # Reads the progress of the first `max_groups` groups of each stream, or of the group `name`, in one snapshot.
 #
 #   cursors   the group's cursor, if it has one. `fence` and `same_epoch` show whether workers may use it, and
@@ -208,7 +239,7 @@ GROUPS = Statement(
            (SELECT name FROM pgbus_streams WHERE id = groups.stream_id) AS stream,
            groups.declared_at, groups.backoff_since, groups.backoff_until, groups.backoff_tries, groups.backoff_reason,
            extract(epoch FROM statement_timestamp() - groups.backoff_since)::float8 AS backoff_seconds,
-           statement_timestamp() - groups.created_at AS age,
+           statement_timestamp() - groups.created_at AS age, groups.dropped_entries, groups.dropped_at,
            cursors.key_failed_position, cursors.key_exception,
            extract(epoch FROM statement_timestamp() - cursors.key_failed_at)::float8 AS key_failed_seconds,
            cursors.group_id IS NOT NULL AS has_cursor,
@@ -223,12 +254,13 @@ GROUPS = Statement(
            lease.reclaims AS lease_reclaims,
            failed.id AS failed_id, failed.position AS failed_position, failed.status AS failed_status,
            failed.attempts AS failed_attempts, failed.due_at AS failed_due_at, failed.is_due AS failed_is_due,
+           {_HALTING_COLUMNS},
            leases.number AS leases, ready.number AS ready, running.number AS running, dead.number AS dead
     FROM unnest(%(streams)s::bigint[]) AS asked (stream_id)
     CROSS JOIN LATERAL (
         SELECT known.id, known.stream_id, known.name, known.handler, known.keyed, known.routes, known.paused_at,
                known.declared_at, known.backoff_since, known.backoff_until, known.backoff_tries, known.backoff_reason,
-               known.created_at
+               known.created_at, known.dropped_entries, known.dropped_at
         FROM pgbus_stream_groups AS known
         WHERE known.stream_id = asked.stream_id
           AND (%(name)s::text IS NULL OR known.name = %(name)s::text)
@@ -269,6 +301,7 @@ GROUPS = Statement(
     CROSS JOIN LATERAL {_count_with_status("ready")} AS ready
     CROSS JOIN LATERAL {_count_with_status("running")} AS running
     CROSS JOIN LATERAL {_count_with_status("dead")} AS dead
+    LEFT JOIN LATERAL {_HALTING} AS halting ON true
     ORDER BY groups.stream_id, groups.name
     """
 )
@@ -361,6 +394,18 @@ STREAMS_WITH_WORK = Statement(
 RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
     AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
 
+# Finds a worker that runs a group.
+WORKER_OF_GROUP = Statement(
+    sql=f"""
+    SELECT stream.name || '/' || groups.name AS name, worker.host, worker.pid
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
+    JOIN pgbus_workers AS worker ON {RUNS_GROUP}
+    WHERE groups.id = %(group)s::bigint
+    LIMIT 1
+    """
+)
+
 # True if the retry entry `exception` has failed, and does not merely wait or snooze. An attempt is counted before its call,
 # so one attempt without `failed_at` may be a first call that still runs. A second attempt shows a failure even without
 # `failed_at`, which a crash does not store.
@@ -427,10 +472,12 @@ ALARMS = Statement(
            {_IS_HALTED} AS is_halted,
            groups.id, groups.stream_id, stream.retention, coalesce(cursors.committed, 0) AS committed,
            {_MAY_HOLD_ENTRIES} AS may_hold_entries,
+           groups.handler, {_HALTING_COLUMNS},
            dead.exception AS dead_exception, dead.is_mixed,
            dead.number AS dead, CASE WHEN %(max_scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
     FROM (
-        SELECT known.id, known.stream_id, known.name, known.keyed, known.paused_at, known.backoff_since, known.created_at
+        SELECT known.id, known.stream_id, known.name, known.handler, known.keyed, known.paused_at, known.backoff_since,
+               known.created_at
         FROM pgbus_stream_groups AS known
         ORDER BY known.id
         LIMIT %(max_groups)s::int
@@ -453,6 +500,7 @@ ALARMS = Statement(
             LIMIT %(limit)s::int + 1
         ) AS counted
     ) AS dead
+    LEFT JOIN LATERAL {_HALTING} AS halting ON true
     ORDER BY stream.name, groups.name
     """
 )
@@ -535,7 +583,7 @@ RETRY_ENTRIES = Statement(
     sql=f"""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
            failed.failed_at, failed.key, failed.exception, failed.traceback,
-           failed.due_at <= statement_timestamp() AS due, page.section
+           failed.due_at <= statement_timestamp() AS due, {is_halting("failed")} AS halts_key, page.section
     FROM (
         SELECT found.section, found.id
         FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
@@ -552,10 +600,10 @@ RETRY_ENTRIES = Statement(
     """
 )
 
-# For each of these retry entries, counts the later ones with the same key, which wait for it. The conditions mean "the same
+# For each of these failed entries, counts the later ones with the same key, which wait for it. The conditions mean "the same
 # key" and "a higher position". They and the order are written so that the planner can use only the index on the key.
 COUNT_BEHIND = Statement(
-    sql="""
+    sql=f"""
     SELECT exception.id, behind.number
     FROM pgbus_stream_exceptions AS exception
     CROSS JOIN LATERAL (
@@ -566,7 +614,7 @@ COUNT_BEHIND = Statement(
             WHERE later.group_id = exception.group_id
               AND later.key BETWEEN exception.key AND exception.key
               AND (later.position > exception.position) IS TRUE
-              AND later.status <> 'dead'
+              AND {keeps_place("later")}
             ORDER BY later.key, later.position
             LIMIT %(limit)s::int + 1
         ) AS counted
@@ -581,7 +629,8 @@ SELECTED_ENTRIES = Statement(
     SELECT exception.id, exception.group_id, groups.name AS "group", groups.handler, exception.position,
            exception.status, exception.attempts, exception.due_at, exception.until, exception.failed_at,
            exception.created_at, exception.key, exception.exception, exception.traceback,
-           exception.due_at <= statement_timestamp() AS due, {HAS_FAILED} AS has_failed
+           exception.due_at <= statement_timestamp() AS due, {is_halting("exception")} AS halts_key,
+           {HAS_FAILED} AS has_failed
     FROM pgbus_stream_exceptions AS exception
     JOIN pgbus_stream_groups AS groups ON groups.id = exception.group_id
     WHERE exception.id = ANY (%(ids)s::bigint[])

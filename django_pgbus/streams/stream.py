@@ -9,8 +9,8 @@ The `Stream` class, which declares a stream, appends to it and reads from it.
 that is declared anywhere else, call `ensure()`.
 
 Several `Stream` objects may name one stream, and any of them may give an option. They are merged into one `Declared` in the
-registry `streams`. An option that none of them gives is `UNSET`. For the retention, that leaves the stored value alone,
-whereas None means forever.
+registry `streams`. An option that none of them gives is `UNSET`. For the retention, that stores nothing
+(but see `removed_retention.py`), whereas None means forever.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ class Stream:
 
     name: 1 to 100 ASCII letters, digits or the characters `_-.:`.
     retention: how long entries are kept, in seconds or as a timedelta. None, the default of a new stream, keeps them
-        forever. Entries that a group has not handled are kept longer. You can change the retention later. While
-        the workers of several releases run, the longest one applies.
+        forever. Entries that a group has not handled are kept longer. You can change or remove the retention later.
+        While the workers of several releases run, the longest one applies.
     partition_size: the number of positions in each partition, by default 10,000,000. Retention drops whole partitions.
         The size is fixed when the stream is created.
 

@@ -15,7 +15,7 @@ job's completion commit together.
     backend.py, create.py       validate a call, and store it as a job, which `execution/` later runs
     calls.py, hints.py          check a call against the task's signature, and explain common mistakes
     rules.py, late_binding.py   compute the keys of a job's uniqueness and limits
-    key_*.py                    call a key function, and find mistakes in one for the system check
+    key_*.py                    pass a call's arguments to a key function
     redriving.py                enqueue dead letters again
     middleware.py               carry context from an enqueue to the run
     results.py                  read the result of a job

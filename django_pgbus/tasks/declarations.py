@@ -1,12 +1,13 @@
 """
 Describe this code's tasks for `releases/`, which stores them so that processes with other code can read them.
 
-A `Declaration` has a module and *terms*, which are JSON. There are three kinds:
+A `Declaration` has a module and *terms*, which are JSON. There are four kinds:
 
     kind        name                 terms
     TASKS       the task's path      its rules, such as {"limit": {"key": true, "to": 4, ...}}
     SIGNATURES  the task's path      its parameters
     MODULES     the module's name    the queues of its tasks, such as {"queues": ["default"]}
+    MIDDLEWARE  its context's name   none
 
 A rule that is declared without a key uses the task's *default key*. That is its *first path*: the one that it had before
 any rename, so that jobs from before and after the rename share the key.
@@ -21,11 +22,13 @@ from typing import Any, Final
 from django.apps import apps
 
 from django_pgbus import features
-from django_pgbus.releases import call_shapes
+from django_pgbus.releases import call_shapes, own
 from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.releases.needs import MIDDLEWARE_KIND
 from django_pgbus.releases.task_modules import KIND as MODULE_KIND
 from django_pgbus.signatures import read_signature
-from django_pgbus.tasks.lookup import import_task, task_at
+from django_pgbus.tasks import middleware
+from django_pgbus.tasks.lookup import import_task, is_worker, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules
 
 
@@ -45,7 +48,7 @@ def _imported_tasks() -> dict[str, str]:
 
 def _terms(rule: Any) -> dict[str, Any]:
     """Return the terms of a `Rule` as a job stores them. "key" is False if the rule uses the task's default key."""
-    # A debounce rule, which merges calls, is not stored with jobs. Any other is bound to a dummy key and name.
+    # The times of a debounce rule concern only new calls. Any other rule is bound to a dummy key and name.
     terms = {} if rule.merges_calls else rule.bind(key="", name="").terms()
     return {**terms, "key": rule.key is not None}
 
@@ -97,11 +100,29 @@ def _declared_modules() -> dict[str, Declaration]:
     return {module: Declaration("", {"queues": sorted(names)}) for module, names in queues.items()}
 
 
+def _declared_middleware() -> dict[str, Declaration]:
+    """Return the installed middleware, so that a job can wait for a worker that restores its context."""
+    return {name: Declaration("", {}) for name in middleware.installed()}
+
+
 TASKS: Final = Kind(name="task", declared=_declared_tasks, resolve=_resolve)
 SIGNATURES: Final = Kind(name=call_shapes.KIND, declared=_declared_signatures)
 MODULES: Final = Kind(name=MODULE_KIND, declared=_declared_modules)
+MIDDLEWARE: Final = Kind(name=MIDDLEWARE_KIND, declared=_declared_middleware)
 
 
 def all_kinds() -> list[Kind]:
     """Return every kind of declaration that a release stores: those of tasks, and those of the features."""
-    return [TASKS, SIGNATURES, MODULES, *features.collect("declarations", "KINDS")]
+    return [TASKS, SIGNATURES, MODULES, MIDDLEWARE, *features.collect("declarations", "KINDS")]
+
+
+def store_release_of_worker() -> None:
+    """Store a worker's release unless that is done. The thread that normally does it starts together with the others."""
+    if is_worker() and own.fingerprint() is None:
+        own.store_for_worker(all_kinds())
+
+
+def is_held_back(kind: Kind, name: str) -> bool:
+    """Return whether this worker or `migrate` must skip a declaration, because it seems to have been renamed."""
+    store_release_of_worker()
+    return own.is_held_back(kind, name)

@@ -84,6 +84,19 @@ def imported(path: str, kind: str) -> Any:
     raise ImportError(f"The {kind} {shorten(path, 500)} cannot be imported: no module named {short_repr(names[0])}.")
 
 
+def has_broken_module(path: str) -> bool:
+    """Return whether a module on this dotted path exists, but fails to import."""
+    parts = path.split(".")
+    for count in range(1, len(parts)):
+        module = ".".join(parts[:count])
+        try:
+            import_module(module)
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
+            is_missing = isinstance(error, ModuleNotFoundError) and error.name == module
+            return not is_missing
+    return False
+
+
 def checked_path(task: AnyTask) -> str:
     """Return the task's dotted path. Raises InvalidTask if a worker would not find this task there."""
     func = task.func

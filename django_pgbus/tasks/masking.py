@@ -1,25 +1,31 @@
 """
 Mask the sensitive arguments of a job for display.
 
-Arguments that a task lists in `sensitive` are masked in the repr of results, in stored errors and in the admin. If a task
+An argument is sensitive if its task lists it in `sensitive`, or if it is named like a credential, as is the value of such
+a key at any depth. These are masked in the repr of results, in stored errors and in the admin. If a task
 cannot be imported, its `sensitive` option is unknown, so all of its arguments are masked.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
+from django_pgbus.formats.payload import decode_result
 from django_pgbus.signatures import read_signature
+from django_pgbus.tasks.credentials import is_credential, may_hold_credentials
 from django_pgbus.tasks.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing
-from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.policy import readable_of, sensitive_of
 from django_pgbus.tasks.scrubbing import MASK as MASK
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import Scrubber, strings_in
+
+_MIN_NESTED_SECRET_LENGTH: Final = 8
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -30,7 +36,8 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
         """Skip Django's normalization of the arguments, which were already decoded from JSON."""
 
     def __repr__(self) -> str:
-        args, kwargs = masked(self.task, self.args, self.kwargs)
+        credentials = secrets_in([self.args, self.kwargs], readable=readable_of(self.task))
+        args, kwargs = without_quotes(list(masked(self.task, self.args, self.kwargs)), credentials)
         return (
             f"<TaskResult {self.id} of {self.task.module_path}: {self.status.value}, "
             f"attempts={self.attempts}, args={args!r}, kwargs={kwargs!r}>"
@@ -47,9 +54,22 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     """Return (args, kwargs) with the sensitive arguments masked, whether they were passed by position or by keyword."""
     if is_missing(task):
         return [MASK] * len(args), dict.fromkeys(kwargs, MASK)
-    sensitive = policy_of(task).sensitive
+    masked_args, masked_kwargs = _masked_parameters(task, args, kwargs, sensitive_of(task))
+    # Only a declaration hides a value such as that of `requires_auth=True`.
+    declared_args, declared_kwargs = _masked_parameters(task, args, kwargs, getattr(task, "sensitive", ()))
+    masked_args = [value if _is_flag(value) else mask for value, mask in zip(declared_args, masked_args, strict=True)]
+    masked_kwargs |= {name: value for name, value in declared_kwargs.items() if _is_flag(value)}
+    readable = readable_of(task)
+    return masked_by_key(masked_args, readable=readable), masked_by_key(masked_kwargs, readable=readable)
+
+
+def _masked_parameters(
+    task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any], sensitive: Collection[str]
+) -> tuple[list[Any], dict[str, Any]]:
     if not sensitive:
         return list(args), dict(kwargs)
+    if is_missing(task):
+        return [MASK] * len(args), dict.fromkeys(kwargs, MASK)
     parameters = parameters_of(task.func, task.takes_context)
 
     if has_injected_arguments(task, args, kwargs):
@@ -68,10 +88,16 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
 
 def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
     """Return the values of the sensitive arguments of one call, and the defaults of their parameters."""
-    sensitive = policy_of(task).sensitive
+    secrets = secrets_in([list(args), dict(kwargs)], readable=readable_of(task))
+    secrets += _values_of(task, args, kwargs, getattr(task, "sensitive", ()))
+    return secrets + [_secret_parts(value) for value in _values_of(task, args, kwargs, sensitive_of(task))]
+
+
+def _values_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any], sensitive: Collection[str]) -> list[Any]:
+    """Return the arguments and the defaults of the `sensitive` parameters."""
     if not sensitive:
         return []
-    masked_args, masked_kwargs = masked(task, args, kwargs)
+    masked_args, masked_kwargs = _masked_parameters(task, args, kwargs, sensitive)
     secrets = [value for value, masked_value in zip(args, masked_args, strict=True) if masked_value is MASK]
     secrets += [value for name, value in kwargs.items() if masked_kwargs[name] is MASK]
 
@@ -179,28 +205,88 @@ def parameters_of(func: Callable[..., Any], takes_context: bool) -> ParameterNam
     )
 
 
-# --- Find and mask the values of sensitive keys in an event or stream payload, at any depth -----------------
+# --- Find and mask the values of sensitive keys in a JSON value, at any depth --------------------------------
+# A key is sensitive if it is listed in `names`, or if it is named like a credential and not listed in `readable`.
 
 
-def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
-    """Return the values of the keys listed in `names`, at any depth of `body`."""
-    if not names:
-        return []
+def _is_flag(value: Any) -> bool:
+    # `"token": null` and `"has_password": true` reveal no credential, and may explain a failure.
+    return value is None or isinstance(value, bool)
+
+
+def _is_sensitive(key: object, value: Any, names: Collection[str], readable: Collection[str]) -> bool:
+    return key in names or (is_credential(key, readable) and not _is_flag(value))
+
+
+def secrets_in(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> list[Any]:
+    """Return what to mask in other texts for each sensitive key, at any depth of `body`."""
+    return [value if key in names else _secret_parts(value) for key, value in sensitive_items(body, names, readable)]
+
+
+def _secret_parts(credential: Any) -> Any:
+    """Of a dict such as `auth={"user_id": 1001, "key": ...}`, keep the long values. Short ones occur in any text."""
+    if isinstance(credential, dict):
+        return [text for text in strings_in(credential) if len(text) >= _MIN_NESTED_SECRET_LENGTH]
+    if isinstance(credential, (list, tuple)):
+        return [_secret_parts(item) if isinstance(item, dict) else item for item in credential]
+    return credential
+
+
+def sensitive_items(
+    body: Any, names: Collection[str] = (), readable: Collection[str] = ()
+) -> Iterator[tuple[Any, Any]]:
+    """Yield each sensitive key with its value. This reads a depth at a time, to test the keys of many rows once."""
+    values = [body]
+    visited_ids: set[int] = set()  # Arguments that the task has changed, or that were pickled, can contain themselves.
+    # Testing each type once is much faster than `isinstance()` for each value.
+    while kinds := {kind for kind in set(map(type, values)) if issubclass(kind, (dict, list, tuple))}:
+        parts_by_id = {id(value): value for value in values if type(value) in kinds and id(value) not in visited_ids}
+        visited_ids.update(parts_by_id)
+        parts = parts_by_id.values()
+        dicts = [part for part in parts if issubclass(type(part), dict)]
+        if any(key in names or is_credential(key, readable) for key in set().union(*dicts)):
+            items = chain.from_iterable(part.items() for part in dicts)
+            yield from ((key, value) for key, value in items if _is_sensitive(key, value, names, readable))
+        values = []
+        for part in parts:
+            values += part.values() if issubclass(type(part), dict) else part
+
+
+def credentials_in(stored: str, readable: Collection[str] = ()) -> list[Any]:
+    """Return the values of the keys that are named like credentials in a stored payload or result, if it is readable."""
+    return secrets_in(decode_result(stored), readable=readable) if may_hold_credentials(stored) else []
+
+
+def masked_by_key(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> Any:
+    """Return a copy of `body` in which the values of the sensitive keys are masked, at any depth."""
     match body:
         case dict():
-            own_secrets = [value for key, value in body.items() if key in names]
-            nested_secrets = [secret for value in body.values() for secret in secrets_in(value, names)]
-            return own_secrets + nested_secrets
+            return {
+                key: MASK if _is_sensitive(key, value, names, readable) else masked_by_key(value, names, readable)
+                for key, value in body.items()
+            }
         case list():
-            return [secret for value in body for secret in secrets_in(value, names)]
-    return []
-
-
-def masked_by_key(body: Any, names: tuple[str, ...]) -> Any:
-    """Return a copy of the payload in which the values of the keys listed in `names` are masked, at any depth."""
-    match body:
-        case dict():
-            return {key: MASK if key in names else masked_by_key(value, names) for key, value in body.items()}
-        case list():
-            return [masked_by_key(value, names) for value in body]
+            return [masked_by_key(value, names, readable) for value in body]
+        case tuple():
+            return tuple(masked_by_key(value, names, readable) for value in body)
     return body
+
+
+def without_quotes(body: Any, secrets: Sequence[Any]) -> Any:
+    """Return a JSON value in which no string quotes these secrets, as a URL may quote the token that is stored beside it."""
+    scrub = Scrubber(secrets)
+
+    def scrubbed_part(part: Any) -> Any:
+        match part:
+            case dict():
+                return {key: scrubbed_part(value) for key, value in part.items()}
+            case list():
+                return [scrubbed_part(value) for value in part]
+        return scrub(part) if isinstance(part, str) and part is not MASK else part
+
+    return scrubbed_part(body) if secrets else body
+
+
+def for_display(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> Any:
+    """Return a JSON value with its sensitive keys masked, and its credentials also where another string quotes them."""
+    return without_quotes(masked_by_key(body, names, readable), secrets_in(body, readable=readable))

@@ -20,7 +20,7 @@ from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.reprs import short_repr
 from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.policy import STEP_PREFIX
+from django_pgbus.tasks.policy import STEP_PREFIX, sensitive_of
 
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _BY_NAME: Final = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
@@ -142,7 +142,7 @@ def _inherited_secrets(task: AnyTask, failure_task: AnyTask) -> list[str]:
     If the two have different parameters, a secret may arrive under another name. The result is then ["*"], for all of them.
     """
     # An entry such as "step:charge" names a workflow step, not an argument.
-    names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(STEP_PREFIX)]
+    names = [name for name in sensitive_of(task) if not name.startswith(STEP_PREFIX)]
     if not names:
         return []
     parameters = _names_and_kinds(task.func, int(task.takes_context))

@@ -24,10 +24,12 @@ from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, T
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
+from django_pgbus.jobs import replaced
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, FoundJobRow
 from django_pgbus.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
+from django_pgbus.tasks.rules import merging_rule
 from django_pgbus.tasks.task import as_stored, missing_task, with_options
 
 STATUS: Final = {
@@ -83,6 +85,20 @@ def job_id_of(result_or_id: object) -> int | None:
             message += " Make one call for each job."
         raise TypeError(message)
     return parsed_id(result_or_id)
+
+
+def id_that_runs(result_or_id: object) -> int | None:
+    """Return the id as `job_id_of()` does or, for a debounced call that was merged, that of the job which runs for it."""
+    id = job_id_of(result_or_id)
+    if id is None or not may_be_debounced(result_or_id):
+        return id
+    job = replaced.job_that_runs(id)
+    return job.id if job else id
+
+
+def may_be_debounced(result_or_id: object) -> bool:
+    """Return False if the job is known not to be debounced, which saves a statement. A bare id does not tell."""
+    return not isinstance(result_or_id, TaskResult) or merging_rule(result_or_id.task) is not None
 
 
 def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -> AnyTaskResult:

@@ -32,6 +32,7 @@ _PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length
 _MAX_URL_DECODINGS: Final = 2  # A URL inside a query string is encoded twice.
 
 _NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")  # not printable ASCII, or special in a string or in HTML
+_AUTHORIZATION: Final = re.compile(r"(?:Bearer|Basic|Token) +(\S+)", re.IGNORECASE)
 _URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")  # a whole word that contains "%" or "+"
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/_-]{6,}+={0,2}")
 _HEX: Final = re.compile(r"[0-9A-Fa-f]{8,}")
@@ -189,6 +190,8 @@ def _common_length(left: str, right: str) -> int:
 def _forms(secret: str) -> set[str]:
     """Return the secret and its commonly escaped forms."""
     forms = {secret, secret.strip()}
+    if header := _AUTHORIZATION.fullmatch(secret.strip()):  # An error may quote the token without its scheme.
+        forms.add(header[1])
     if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):  # Otherwise every escaped form would equal the secret.
         forms = {form for text in forms for form in _escaped(text)}
         # Also mask each line separately, because tracebacks of exception groups indent the lines of a message.

@@ -53,13 +53,14 @@ class ListedKey:
         return reference(self.key, self.name)
 
 
-def for_log(key: str) -> str:
+def for_log(key: str, name: str) -> str:
     """
-    Return a uniqueness or concurrency key for logging when its job is unknown.
+    Return a uniqueness or concurrency key for logging. `name` is its stored display name.
 
-    The key is encrypted if any task could put sensitive arguments in its keys.
+    The key is encrypted if that name masks a secret. A task may have declared `sensitive` after the name was stored, so
+    all keys are encrypted if any task has that option.
     """
-    return _encrypt(key) if sensitive_task_paths else key
+    return _encrypt(key) if sensitive_task_paths else reference(key, name)
 
 
 def resolve(text: str) -> str:

@@ -35,7 +35,7 @@ def add(function: Any, decorator: str) -> None:
 
 
 def mark_used(function: Any) -> None:
-    """Keep the system check pgbus.W038 from warning about the rules of a function that has become a task."""
+    """Keep the system check pgbus.E038 from reporting the rules of a function that has become a task."""
     for decoration in _decorations(function):
         _unused.discard(decoration)
 

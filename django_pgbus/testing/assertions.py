@@ -8,6 +8,7 @@ from typing import Any
 from asgiref.sync import sync_to_async
 
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult
+from django_pgbus.limits.newest.merging import CallSweep
 from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import masked
 from django_pgbus.testing import brokers, sql
@@ -29,6 +30,9 @@ def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
     Pass a task or its dotted path to list only the jobs of that task.
     """
     path = None if task is None else path_of(task)
+    sweep = CallSweep()
+    while sweep.sweep():  # A worker would have merged the debounced calls by now.
+        pass
     return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in sql.WAITING.rows(task=path)]
 
 

@@ -21,6 +21,7 @@ from django_pgbus.execution.runnable import kind_of
 from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.running import entry_in
+from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
 from django_pgbus.testing.formatting import check_count, listed, times_of
@@ -91,11 +92,11 @@ def published(pattern: str = "#") -> list[Event]:
     Each event appears once. Its `attempt` is the number of times that its first handler has run.
     """
     compiled(pattern)  # Reject an invalid pattern even if nothing was published.
-    events_by_id: dict[Any, Event] = {}
+    events: dict[tuple[Any, str], Event] = {}
     for row in sql.PUBLISHED.rows():  # one row for each event and handler
-        if row.event_id not in events_by_id and matches(pattern, row.topic):
+        if (row.event_id, row.topic) not in events and matches(pattern, row.topic):
             body, headers = decode_event_leniently(row.payload)
-            events_by_id[row.event_id] = Event(
+            events[row.event_id, row.topic] = Event(
                 id=row.event_id,
                 topic=row.topic,
                 payload=body,
@@ -103,7 +104,7 @@ def published(pattern: str = "#") -> list[Event]:
                 headers=headers,
                 attempt=row.attempts,
             )
-    return list(events_by_id.values())
+    return list(events.values())
 
 
 def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None = None) -> list[Event]:
@@ -181,7 +182,7 @@ def declare_subscriptions() -> int:
 
     `migrate` already does this for the test database. Call it after declaring a handler in a test or emptying the tables.
     """
-    handlers.autodiscover()
+    autodiscover()
     return subscriptions.declare()
 
 

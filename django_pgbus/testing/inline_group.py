@@ -348,6 +348,8 @@ def _in_atomic_block() -> bool:
 class _InlineControl:
     """Replaces the worker's shutdown and timeout handling in tests. It never stops or interrupts a handler."""
 
+    backoff_reason = ""
+
     def stopping(self) -> bool:
         """Return False, because a test has no worker that could shut down."""
         return False

@@ -121,7 +121,7 @@ def _job_ids(result: object) -> list[int]:
             f"run_workflow() needs a job of a PgbusBackend, got a result of backend {result.backend!r}. Use "
             "PgbusBackend in the TASKS setting of your tests."
         )
-    id = results.job_id_of(result)
+    id = results.id_that_runs(result)
     return [] if id is None else [id]
 
 

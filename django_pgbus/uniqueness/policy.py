@@ -1,13 +1,12 @@
 """
 The uniqueness rule: `Unique` as a task declares it, and `BoundKey` as a job stores it.
 
-With "keep_last", a waiting job replaces its older duplicates, provided that neither it nor they have ever started. A job
-has never started while its delivery number equals the `unstarted_delivery` of its stored rule.
+"keep_last" is stored as "reject" with the field `unstarted_delivery`. `limits/newest/` replaces such jobs.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal, get_args
 
 from django.utils.translation import gettext
@@ -15,7 +14,10 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
 from django_pgbus.jobs.constraints import Bound, Constraints, Formats, Texts
+from django_pgbus.postgres.keys import stored
+from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.rules import Key, Rule, choice_problem
+from django_pgbus.uniqueness import without_tenant
 
 Strategy = Literal["until_executed", "while_executing"]
 OnConflict = Literal["reject", "discard", "log", "keep_last"]
@@ -37,7 +39,8 @@ class Unique(Rule):
         "while_executing" holds it only while the job runs.
     on_conflict: what happens to a second job with the same key. "reject" raises JobNotUnique, or makes the job wait if
         the strategy is "while_executing". "discard" drops the job. "log" drops the job and logs a message.
-        "keep_last" requires "while_executing": the job waits, and replaces the older waiting jobs of its task.
+        "keep_last" requires "while_executing": the job replaces the older waiting jobs of its task, including one that
+        waits for a retry, and no older job runs after it.
     """
 
     option = "unique"
@@ -74,10 +77,16 @@ class Unique(Rule):
     def bind(self, key: str, name: str) -> BoundKey:
         """Return the rule to store with one job. `name` is what operators see of a hashed or secret key, or else ""."""
         if self.on_conflict == "keep_last":
-            # Workers of django-pgbus 0.5.0 do not know "keep_last". With "reject" they let the job wait for its key, and
-            # newer workers recognize "keep_last" by `unstarted_delivery`. A new job's delivery number is 0.
+            # "keep_last" is stored as "reject", which lets the job wait for its key, plus `unstarted_delivery`.
             return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict="reject", unstarted_delivery=0)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
+
+    def bind_call(self, key: str, name: str) -> BoundKey:
+        """Return the rule to store with one job. With tenants, a key that the enqueue takes also records its owner."""
+        bound = self.bind(stored(key), name)
+        if self.locks_at_enqueue and (owner := tenant_keys.owner(tenant_keys.tenant_of_keys())):
+            return replace(bound, tenant=owner, key_without_tenant=without_tenant.key_to_check(key))
+        return bound
 
     @property
     def locks_at_enqueue(self) -> bool:
@@ -104,20 +113,30 @@ class BoundKey(Bound):
 
     strategy: str
     on_conflict: str
-    # None unless the task has "keep_last". Parking raises it along with the delivery number, until the job first starts.
+    # None unless the task has "keep_last". Only workers of 0.10.1 read the number, to tell whether the job has started.
     unstarted_delivery: int | None = None
+    # The schema that owns an "until_executed" key, and the key that the enqueue also checks. See `without_tenant.py`.
+    tenant: str | None = None
+    key_without_tenant: str | None = field(default=None, compare=False, repr=False)
+
+    def terms(self) -> dict[str, Any]:
+        """Return the fields to store. Only the enqueue needs `key_without_tenant`."""
+        terms = Bound.terms(self)
+        terms.pop("key_without_tenant", None)
+        return terms
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
-        # "keep_last" is stored as "reject" plus `unstarted_delivery`, so that older workers can still read the rule.
+        # "keep_last" is stored as "reject" plus `unstarted_delivery`.
         match terms:
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return cls(
                     key=key, name=name, strategy="while_executing", on_conflict="reject", unstarted_delivery=number
                 )
         if terms.get("strategy") in STRATEGIES and terms.get("on_conflict") in ON_CONFLICT:
-            return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"])
+            tenant = terms.get("tenant")
+            return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"], tenant=tenant)
         return None
 
     def describe(self, formats: Formats) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from django_pgbus.events import subscriptions
+from django_pgbus.log import logger
 from django_pgbus.releases import own
 from django_pgbus.signals import call_safely
 from django_pgbus.tasks.declarations import all_kinds
@@ -54,6 +55,8 @@ class Declarer:
     def declare(self) -> int:
         """Store this code's release and its event subscriptions, and return how many subscriptions there are."""
         own.store_for_worker(all_kinds())
+        for warning in own.rename_warnings():
+            logger.warning("%s", warning)
 
         # The subscriptions are derived from the releases in force, and this release is in force once a worker's row names
         # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names

@@ -19,7 +19,6 @@ from dataclasses import replace
 from typing import ClassVar, Final
 
 from django_pgbus import features
-from django_pgbus.events import handlers
 from django_pgbus.log import logger
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.streams.consumers import consumers
@@ -55,7 +54,7 @@ class Current:
 def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
     _start_loading(name, plan)
-    handlers.autodiscover()
+    autodiscover()
 
     # This imports the apps' `tasks` modules too. If one fails, the process goes on with an incomplete list of schedules.
     # `failed_modules` then keeps the maintenance from marking that app's schedules as removed.
@@ -103,10 +102,10 @@ def enter(stage: str, name: str) -> None:
 
 
 def _log_check_warnings() -> None:
-    """Log the warnings of `check_imported()` in a worker, whose system checks ran before it imported the tasks."""
+    """Log the messages of `check_imported()` in a worker, whose system checks ran before it imported the tasks."""
     for message in check_imported():
         if not message.is_silenced():
-            logger.warning("%s %s (%s)", message.msg, message.hint, message.id)
+            logger.log(message.level, "%s %s (%s)", message.msg, message.hint, message.id)
 
 
 def _modules_of_imported_groups() -> dict[str, str]:

@@ -214,7 +214,7 @@ PARENTS = Statement(
                        OR (SELECT leased_until IS NOT NULL AND delivery = step.delivery
                            FROM pgbus_messages
                            WHERE id = step.job_id)
-                       -- A later step has begun. Release 0.2.0 did not mark such a gather as final.
+                       -- A later step has begun, although the stored value has no "final".
                        OR (SELECT max(started_at) FROM pgbus_steps WHERE job_id = step.job_id) > step.finished_at
                    ) THEN 'moved on'
                    WHEN (SELECT true FROM pgbus_dead_letters WHERE id = step.job_id) THEN 'dead'

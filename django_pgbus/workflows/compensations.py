@@ -92,7 +92,7 @@ class Unsettled:
     """
     The sweep for compensations that the end of their workflow has left behind.
 
-    That happens if an older release ends the workflow, or a run that has not reached its on_cancel() and so knows of none.
+    That happens if the workflow is ended by a run that has not reached its on_cancel(), and so knows of none.
     """
 
     def __init__(self) -> None:

@@ -72,7 +72,7 @@ SETTLE = Statement(
         ) AS one
     ), marked AS (
         -- A workflow goes missing when retention deletes its dead letter, and its compensations are then due. But it also
-        -- does when a worker of 0.2.0 deletes it from the archive. So `is_dead` records beforehand which case applies.
+        -- does when someone deletes it from the archive. So `is_dead` records beforehand which case applies.
         UPDATE pgbus_compensations AS one
         SET is_dead = mine.state = 'dead'
         FROM mine

@@ -1,9 +1,10 @@
 """
 Convert the exception of a failed step to a value that can be stored, and back. Nothing is pickled.
 
-The value is a JSON object. Its `details` hold the whole exception as a *node* (see `snapshots.py`). A node is *plain* if it
-is ordinary JSON, without a `TAG` key at any depth. The other keys are a summary, which the admin shows and workers of 0.2.0
-read. Errors that 0.2.0 stored have only the summary:
+The value is a JSON object. Its `details` hold the whole exception as a *node* (see `snapshots.py`), and its `classes` repeat
+those of that node. A node is *plain* if it is ordinary JSON, without a `TAG` key at any depth.
+
+A *summary* is what the admin shows of an error. A stored value without `details` is a summary itself. It has these keys:
 
     classes            the paths ("module:name") of the exception's class and its bases
     message, group     for an exception group: its message, and the summaries of its members
@@ -18,38 +19,64 @@ from typing import Any
 from django.core.exceptions import ValidationError
 
 from django_pgbus.conf import get_settings
-from django_pgbus.workflows.snapshots import TAG, Probing, Snapshot, class_path, new_error, rebuild_error
+from django_pgbus.tasks.scrubbing import MASK
+from django_pgbus.workflows.snapshots import (
+    REQUEST,
+    REQUEST_ATTRIBUTES,
+    TAG,
+    Probing,
+    Snapshot,
+    class_path,
+    new_error,
+    rebuild_error,
+)
 
 
 def error_to_value(error: BaseException, *, with_details: bool = True) -> dict[str, Any]:
     """Return the exception's classes, arguments, attributes and cause. Without details, only their names are stored."""
-    # The details get only a third of the size limit, because the summary repeats a part of them and JSON adds escapes.
+    # The details get only a third of the size limit, because their size is an estimate and JSON adds escapes.
     details = Snapshot(get_settings().MAX_PAYLOAD_BYTES // 3 if with_details else 0).error(error)
-    return {**_summary(error, details), "details": details}
+    return {"classes": details["classes"], "details": details}
 
 
-def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
+def without_details(value: Any) -> Any:
+    """
+    Return a failed step's value with a summary in place of its `details`. This runs none of the project's code.
+
+    An object in the details, such as a response, may contain secrets that the task does not declare.
+    """
+    if not isinstance(value, dict) or "details" not in value:
+        return value
+    other_keys = dict(value)
+    return _summary(other_keys.pop("details")) | other_keys  # A summary that is stored beside the details wins.
+
+
+def _summary(node: dict[str, Any]) -> dict[str, Any]:
     value: dict[str, Any] = {}
-    if isinstance(error, BaseExceptionGroup):
+    attributes = node["attributes"]
+    if "group" in node:
         value["message"] = node["message"] if _is_plain(node["message"]) else ""
-        value["group"] = [_summary(*member) for member in zip(error.exceptions, node["group"], strict=True)]
-    elif isinstance(error, ValidationError):
-        with Probing():  # Formatting the messages can run the project's code. If that raises, they are left out.
-            messages: Any = error.message_dict if hasattr(error, "error_dict") else error.messages
-            # The messages get room in proportion to the error's text, and so none if the details had no room for that.
-            snapshot = Snapshot(len(node.get("str", "")) * 16)
-            if hasattr(error, "message"):  # The error was created from one message, and not from a list or dict.
-                messages = messages[0]
-            messages = snapshot.node(messages)
-            value["messages"] = messages if _is_plain(messages) else None
-        code = node["attributes"].get("code")
-        value["code"] = code if _is_plain(code) else None
+        value["group"] = [_summary(member) for member in node["group"]]
+    elif class_path(ValidationError) in node["classes"]:
+        # Its text lists the messages of all fields, including one whose name suggests a secret and whose node is no list.
+        hides_a_field = any(not isinstance(errors, list) for errors in attributes.get("error_dict", {}).values())
+        message = attributes.get("message")
+        is_one_message = isinstance(message, str) and not attributes.get("params")
+        value["messages"] = None if hides_a_field else message if is_one_message else node.get("str")
+        value["code"] = attributes.get("code") if _is_plain(attributes.get("code")) else None
     else:
         value["args"] = [argument if _is_plain(argument) else _text_of(argument) for argument in node["args"]]
         value["attributes"] = {
-            name: attribute_node for name, attribute_node in node["attributes"].items() if _is_plain(attribute_node)
+            name: _shown_attribute(name, attribute) for name, attribute in attributes.items() if _is_plain(attribute)
         }
     return {**value, "classes": node["classes"]}  # last, because `pgbus show` cuts a long value short
+
+
+def _shown_attribute(name: str, node: Any) -> Any:
+    """A request that is a dict is stored whole, for the replay, but only its method and URL are shown."""
+    if isinstance(node, dict) and REQUEST.fullmatch(name):
+        return {key: value if key in REQUEST_ATTRIBUTES else MASK for key, value in node.items()}
+    return node
 
 
 def _is_plain(node: Any) -> bool:

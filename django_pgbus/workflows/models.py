@@ -95,7 +95,7 @@ class WorkflowMessage(models.Model):
     expires_at = models.DateTimeField()
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a waiting job
     tenant = models.TextField(null=True)  # noqa: DJ001  (the only tenant that may receive it; NULL for any)
-    has_default_expiry = models.BooleanField(null=True)  # whether send() got no `expires`; 0.6.0 leaves it NULL
+    has_default_expiry = models.BooleanField(null=True)  # whether send() got no `expires`; NULL if unknown
 
     class Meta:
         db_table = "pgbus_workflow_messages"

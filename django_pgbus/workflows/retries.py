@@ -2,8 +2,7 @@
 Count the attempts of a step with `max_attempts`, and wait between them.
 
 The count and the end of the backoff are a row of their own, a waiting sleep, which exists only until the step has an
-outcome. Its value is {"failures": count}. The step's own row would not do, because a worker of 0.2.0 takes any such row for
-an outcome.
+outcome. Its value is {"failures": count}.
 """
 
 from __future__ import annotations

@@ -41,6 +41,7 @@ from django.utils.functional import Promise
 from django_pgbus.exceptions import InvalidPayload, WorkflowError
 from django_pgbus.execution import scope
 from django_pgbus.execution.timeouts import INTERRUPTS
+from django_pgbus.tasks.credentials import is_certain_credential
 from django_pgbus.workflows.run import encode_value
 
 TAG: Final = "$"
@@ -57,17 +58,12 @@ _SCALARS: Final = (type(None), bool, int, float, str, UUID, Decimal, date, datet
 # The built-in classes whose state can be read and restored. A subclass comes before its base.
 _BASES: Final = (OrderedDict, dict, list, tuple, set, frozenset, str, int, float, SimpleNamespace, object)
 _IMMUTABLE_TYPE: Final = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which classes written in C have
-_SECRET: Final = re.compile(
-    r"(.*[-_])?(auth|authorization|cookies?|credentials?|password|passwd|secret|(api|access|private|secret)[-_]?key"
-    r"|(access|api|auth|bearer|refresh|security|session)[-_]?token)|x-.*-(key|token|signature)",
-    re.IGNORECASE,
-)
 # Objects with these attribute names hold credentials and pools. `obj` is the subject of an AttributeError.
 _CLIENT: Final = re.compile(r"_*(client|conn|connection|obj|pool|request[eo]r|session)")
 # A request carries credentials, so an object with one of these names keeps only the attributes `method` and `url`. This
 # does not filter the items of a dict or list.
-_REQUEST: Final = re.compile(r"_*(next_?)?(req|request|request_info)|_next")
-_REQUEST_ATTRIBUTES: Final = frozenset({"method", "url"})
+REQUEST: Final = re.compile(r"_*(next_?)?(req|request|request_info)|_next")
+REQUEST_ATTRIBUTES: Final = frozenset({"method", "url"})
 
 _probing: Final[ContextVar[bool]] = ContextVar("pgbus_probing_error", default=False)
 
@@ -152,7 +148,11 @@ class Snapshot:
             name = ""
         if kind is list and name.endswith("password") and not isinstance(self._ancestors[-1], MultiValueDict):
             name = ""  # These are the validation errors of a password field. In a MultiValueDict, they are its values.
-        if is_secret or _SECRET.fullmatch(name) or (_CLIENT.fullmatch(name) and kind not in (*_SCALARS, dict, list)):
+        if (
+            is_secret
+            or is_certain_credential(name)
+            or (_CLIENT.fullmatch(name) and kind not in (*_SCALARS, dict, list))
+        ):
             return self._unstored(value, "it may hold a secret")
         # An error can contain itself, directly or in a list, as a ValidationError does in its `error_list`.
         parent = next((ancestor for ancestor in reversed(self._ancestors) if type(ancestor) is not list), None)
@@ -162,7 +162,7 @@ class Snapshot:
         if self._nodes_left < 0 or self._bytes_left <= 0:
             return self._unstored(value, "the error is too large")
         with Probing():
-            return self._convert(value, is_request=bool(_REQUEST.fullmatch(name)))
+            return self._convert(value, is_request=bool(REQUEST.fullmatch(name)))
         return self._unstored(value, "its type cannot be stored")
 
     def _convert(self, value: Any, *, is_request: bool) -> Any:
@@ -264,7 +264,7 @@ class Snapshot:
             attributes["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
         # Scalars go first, so that a large object cannot use up their share of the limits.
         return {
-            name: self.node(attribute, name, is_secret=is_request and name not in _REQUEST_ATTRIBUTES)
+            name: self.node(attribute, name, is_secret=is_request and name not in REQUEST_ATTRIBUTES)
             for name, attribute in sorted(attributes.items(), key=lambda item: type(item[1]) not in _SCALARS)
         }
 

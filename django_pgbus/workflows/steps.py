@@ -38,9 +38,11 @@ from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.postgres.sql_text import command_of
+from django_pgbus.queues.message import current_job
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.job_credentials import JobCredentials
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
@@ -213,6 +215,7 @@ def _inside_step(name: str) -> Iterator[None]:
 def _handle_error(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
     """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
     run.has_failed_step = True  # This keeps the job's log, even if the job succeeds in the end.
+    JobCredentials.of(run.delivery).add_error(error)
     if isinstance(error, WorkflowError):  # A mistake in the code repeats by itself, so it need not be stored.
         return
     if error is run.delivery.halt:  # The run already ends with this error.
@@ -249,7 +252,10 @@ async def _await_complete_value(run: WorkflowRun, result: Awaitable[T]) -> T:
 
 def _return_or_raise(stored: Checkpoint) -> Any:
     if stored.state == FAILED:
-        raise error_from_value(decode(stored))
+        error = error_from_value(decode(stored))
+        if (job := current_job.get()) is not None:
+            JobCredentials.of(job).add_error(error)
+        raise error
     return decode(stored)
 
 
@@ -430,7 +436,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     """
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
         return []
-    id = results.job_id_of(result_or_id)
+    id = results.id_that_runs(result_or_id)
     if id is None:
         return []
     return [

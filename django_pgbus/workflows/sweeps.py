@@ -31,7 +31,7 @@ def on_purged(jobs: Sequence[int]) -> int:
 
 
 class OrphanedSteps:
-    """Finds steps whose job was deleted manually, by an older worker, or just before a crash."""
+    """Finds steps whose job was deleted manually, or just before a crash."""
 
     def __init__(self) -> None:
         # The walk pages through job ids from 0. It slows down while nothing writes to these tables.

@@ -157,8 +157,8 @@ def _take_message(
 
 
 def _tenant(run: WorkflowRun) -> str | None:
-    """Return the tenant that a receive is for: the selected one, or else the job's."""
-    return tenant_keys.owner(middleware.current_tenant() or tenant_keys.tenant_of(run.delivery.payload))
+    """Return the tenant that a receive is for: the selected one, or else the job's. None stands for any."""
+    return middleware.current_tenant() or tenant_keys.owner_of(run.delivery.payload)
 
 
 def _require_room(run: WorkflowRun, name: str, value: str) -> None:

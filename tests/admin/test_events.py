@@ -581,6 +581,23 @@ def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> 
     assert len(logged()) == 1
 
 
+def test_unbinding_a_handler_that_no_code_has_says_what_becomes_of_its_jobs(admin_client: Client, capsys: Any) -> None:
+    def warning(handler: str) -> str:
+        url = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
+        return str(open_confirmation(admin_client, url).context["warning"])
+
+    for handler in (rows.HANDLER, rows.GONE_HANDLER):
+        SubscriptionFactory(pattern="#", handler=handler)
+    assert "dead letters" not in warning(rows.HANDLER)
+    assert "dead letters" in warning(rows.GONE_HANDLER)
+
+    worker = WorkerFactory()  # It has recorded no release, so it may have any handler.
+    assert "dead letters" not in warning(rows.GONE_HANDLER)
+    worker.delete()
+    call_command("pgbus_subscriptions", "--unbind", rows.GONE_HANDLER)
+    assert f"pgbus cancel --task {rows.GONE_HANDLER}" in capsys.readouterr().err
+
+
 def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) -> None:
     for handler in ("", "no.such", "a\x00b"):
         path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})

@@ -35,7 +35,7 @@ def test_the_last_possible_time_is_shown_east_of_greenwich(admin_client, setting
     last = datetime.max.replace(tzinfo=UTC)
     clamped, stored = (echo.using(run_after=last).enqueue(1) for _ in range(2))
     assert timezone.localtime(Delayed.objects.get(pk=clamped.id).due_at).year == 9999
-    Delayed.objects.filter(pk=stored.id).update(due_at=last)  # as version 0.1.0 stored it
+    Delayed.objects.filter(pk=stored.id).update(due_at=last)  # a stored time that was not clamped
     crawl(admin_client, "delayed")
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from django.contrib.admin.models import LogEntry
+from django.core.management import call_command
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
@@ -210,6 +211,23 @@ def test_releasing_a_running_holder_needs_the_force_confirmation(admin_client: C
     assert message_texts(post_confirmation(admin_client, url, asked)) == ["1 slot was released."]
     assert (state(first), state(second), slots()) == ("parked", "ready", {second: 1})
     assert complete(old) == set()
+
+
+@pytest.mark.parametrize("by_command", [False, True])
+@pytest.mark.parametrize("is_expired", [False, True])
+def test_release_uses_no_attempt(admin_client: Client, by_command: bool, is_expired: bool) -> None:
+    id = enqueue(one, "a")
+    attempts = run().attempts
+    Message.objects.update(started=True)
+    if is_expired:
+        expire_leases(id)
+    if by_command:
+        call_command("pgbus", "release", "a", "--yes")
+    else:
+        confirm(admin_client, address("release", key="a"))
+    job = Message.objects.get()
+    assert (job.attempts, job.leased_until, job.suspect) == (attempts - 1, None, is_expired)
+    assert not job.errors
 
 
 def test_a_post_without_the_force_confirmation_keeps_running_holders(admin_client: Client) -> None:

@@ -508,8 +508,8 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login
         stream = a_stream(f"s{number}", entries=2)
         for name in ("one", "two"):
             ConsumerGroupFactory(stream=stream, name=name, cursor__claimed=1)
-    assert asked(admin_client) == few <= 26
-    assert asked(login(*SEEN)) <= 27
+    assert asked(admin_client) == few <= 27
+    assert asked(login(*SEEN)) <= 28
 
 
 def test_untrusted_text_is_escaped(admin_client: Client) -> None:

@@ -28,6 +28,7 @@ from django_pgbus.schedules.timing import parse_timing
         ("*/7 * * * *", ""),  # The last gap of each hour is 4 minutes.
         ("0 0 */2 * *", ""),  # The 31st and the 1st are consecutive.
         ("0 0 */10 * MON", ""),  # Both fields must match.
+        ("0 0 13 * +5", ""),
         ("0 0 L * *", ""),
         ("0 0 * * 5L", ""),
         ("0 0 * * 1#2", ""),

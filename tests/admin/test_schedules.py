@@ -248,6 +248,13 @@ def test_edit_keeps_secret_name_task_options_and_pause(login, args, kwargs):
     assert SECRET not in LogEntry.objects.get().change_message
 
 
+def test_edit_keeps_an_expression_that_requires_a_day_and_a_weekday(admin_client):
+    one = a_schedule(cron="0 0 13 * +5", every=None)
+    shown = admin_client.get(url("edit", one)).context["form"].initial
+    admin_client.post(url("edit", one), {**SAVE, "cron": shown["cron"], "overlap": "skip"})
+    assert Schedule.objects.values_list("cron", "overlap").get() == ("0 0 13 * +5", "skip")
+
+
 def test_a_secret_can_be_replaced_but_not_moved(admin_client):
     one = a_schedule(target=charge, args=[1, SECRET])
     moved = admin_client.post(url("edit", one), {**SAVE, "args": json.dumps([MASK, "x"])})
@@ -255,6 +262,44 @@ def test_a_secret_can_be_replaced_but_not_moved(admin_client):
     admin_client.post(url("edit", one), {**SAVE, "args": '[1, "tok_new"]'})
     assert json.loads(Schedule.objects.get().payload)["args"] == [1, "tok_new"]
     assert "tok_new" not in LogEntry.objects.get().change_message
+
+
+def test_edit_keeps_a_nested_credential_with_its_own_item(admin_client):
+    accounts = [{"host": "a", "password": SECRET}, {"host": "b", "password": "another"}]
+    one = a_schedule(target=charge, args=[{"accounts": accounts, "size": 1}, "tok"])
+    (shown, _) = json.loads(admin_client.get(url("edit", one)).context["form"].initial["args"])
+    assert SECRET not in str(shown)
+    moved = admin_client.post(
+        url("edit", one), {**SAVE, "args": json.dumps([{"accounts": shown["accounts"][1:]}, MASK])}
+    )
+    assert list(moved.context["form"].errors) == ["args"]
+    admin_client.post(url("edit", one), {**SAVE, "args": json.dumps([{**shown, "size": 2}, MASK])})
+    assert json.loads(Schedule.objects.get().payload)["args"] == [{"accounts": accounts, "size": 2}, "tok"]
+
+
+A, B = {"host": "a", "password": "first"}, {"host": "b", "password": "second"}
+TWIN = {**A, "password": "second"}
+
+
+@pytest.mark.parametrize(
+    ("stored", "hosts", "saved"),
+    [
+        ([A, TWIN], "a", None),
+        ([A, TWIN], "aa", [A, TWIN]),
+        ([A], "c", [{**A, "host": "c"}]),
+        ([A, B], "cb", [{**A, "host": "c"}, B]),
+        ([A, B], "a", [A]),
+        ([A, B], "c", None),
+        ([A, B], "ba", None),
+        ([A, B], "cd", None),
+    ],
+)
+def test_a_masked_item_gets_only_its_own_secret_back(admin_client, stored, hosts, saved):
+    one = a_schedule(target=charge, args=[stored, "tok"])
+    edited = [{"host": host, "password": MASK} for host in hosts]
+    response = admin_client.post(url("edit", one), {**SAVE, "args": json.dumps([edited, MASK])})
+    assert response.status_code == (302 if saved else 200)
+    assert json.loads(Schedule.objects.get().payload)["args"] == [saved or stored, "tok"]
 
 
 def test_edit_is_refused_for_code_and_for_unlisted_tasks(admin_client):
@@ -268,3 +313,18 @@ def test_edit_does_not_recreate_a_deleted_schedule(admin_client, monkeypatch):
     monkeypatch.setattr(page, "why_not_editable", lambda found: operations.unschedule(found.name) and "")
     assert admin_client.post(url("edit", one), SAVE).context["form"].non_field_errors()
     assert not Schedule.objects.exists()
+
+
+def test_a_form_that_was_opened_before_another_edit_is_refused(admin_client):
+    one = a_schedule()
+    opened = {**SAVE, "version": admin_client.get(url("edit", one)).context.get("version", "")}
+    assert admin_client.post(url("edit", one), {**opened, "args": "[8]"}).status_code == 302
+    refused = admin_client.post(url("edit", one), {**opened, "overlap": "skip"})
+    assert Schedule.objects.get().overlap == "allow"
+    assert refused.context["form"]["args"].value() == "[8]"
+    assert f'value="{refused.context["version"]}"' in refused.text
+    assert LogEntry.objects.count() == 1
+
+    Schedule.objects.update(paused_at=now(), last_slot=now())  # Neither is part of the form.
+    admin_client.post(url("edit", one), {**SAVE, "version": refused.context["version"], "overlap": "skip"})
+    assert Schedule.objects.get().overlap == "skip"

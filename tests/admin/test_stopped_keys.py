@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import html
 import json
+import re
 
 import pytest
 from django.contrib.admin.models import LogEntry
+from django.contrib.auth.models import Permission
 from django.urls import reverse
 
 from django_pgbus import Limit, circuit_breaker, set_concurrency_limit, set_rate_limit, task
@@ -30,8 +33,12 @@ pytestmark = [pytest.mark.django_db(transaction=True)]
 def render(key): ...
 
 
-@task(limit=Limit(to=1, key=lambda key: key, ordered=True, on_dead_letter="halt"))
+@task(limit=Limit(to=1, key=lambda key: key, ordered=True))
 def push(key): ...
+
+
+@task(limit=Limit(to=1, key=lambda token: f"push-{token}", ordered=True), sensitive=("token",))
+def push_secretly(token): ...
 
 
 @circuit_breaker(on=ConnectionError)
@@ -68,6 +75,52 @@ def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     assert "semaphore/#stopped" in admin_client.get(reverse("admin:app_list", args=["pgbus"])).text
     assert [count.number for count in stats.stopped_counts()] == [1, 0]
     assert pgbus("resume", "--key", "a").code == 1
+
+
+def test_status_names_the_first_halted_keys_and_counts_all():
+    ids = {}
+    for key in "abcd":
+        ids[key] = push.enqueue(key).id
+        dead_letter(claim_one(worker=UNREGISTERED_WORKER))
+
+    *named, rest = [problem for problem in health_report().problems if problem.code == "halted_keys"]
+    assert [problem.subject for problem in named] == ["a", "b", "c"]
+    for problem in named:
+        assert f"pgbus retry {ids[problem.subject]}" in problem.action
+        assert f"pgbus cancel {ids[problem.subject]}" in problem.action
+    assert rest.cause.startswith("4 keys")
+
+
+def test_status_masks_a_halted_key():
+    push_secretly.enqueue(TOKEN)
+    dead_letter(claim_one(worker=UNREGISTERED_WORKER))
+
+    assert [one.subject for one in health_report().problems if one.code == "halted_keys"] == [f"push-{MASK}"]
+
+
+@pytest.mark.parametrize(("button", "queued"), [("Retry", 0), ("Cancel", 1)])
+def test_locks_offers_both_repairs(admin_client, button, queued):
+    ids = halt()
+
+    (row,) = page_context(admin_client)["stopped"]["rows"]
+    confirm(admin_client, {repair["label"]: repair["url"] for repair in row["repairs"]}[button])
+    assert (Message.objects.get().id, document("locks")["stopped"]) == (ids[queued], [])
+
+
+def test_locks_offers_only_the_repairs_that_the_user_may_make(client, django_user_model):
+    halt()
+    user = django_user_model.objects.create_user("operator", is_staff=True)
+    codenames = ["view_semaphore", "view_deadletter", "redrive_dead_letter"]
+    user.user_permissions.set(Permission.objects.filter(codename__in=codenames))
+    client.force_login(user)
+
+    (row,) = page_context(client)["stopped"]["rows"]
+    assert [repair["label"] for repair in row["repairs"]] == ["Retry"]
+
+
+def confirm(client, url):
+    hidden = re.findall(r'type="hidden" name="([^"]*)" value="([^"]*)"', client.get(url).text)
+    client.post(url, {name: html.unescape(value) for name, value in hidden} | {"post": "yes"})
 
 
 def test_release_is_refused_for_an_ordered_key(admin_client):

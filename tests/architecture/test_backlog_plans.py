@@ -59,6 +59,8 @@ EXEMPT = (
     "contrib.celery.sql.WAITING",
     "jobs.sql.FIND_PURGEABLE",
     "testing.sql.*",
+    # Only `migrate` sends this, once, and it reads a limited number of rows.
+    "releases.sql.WAITING_TASKS",
     # Pausing a rate key goes through all slots once, and so does a sweep during the pause.
     "limits.rate.sql.SLOTS_OF_PAUSED",
 )

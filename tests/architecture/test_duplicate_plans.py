@@ -1,12 +1,12 @@
-"""Merging reads only a page of the 100,000 duplicates of one `keep_last` key, and none of them for another key."""
+"""Merging reads only a page of the 100,000 jobs of one `keep_last` key, and none of them for another key."""
 
 import pytest
 from django.db import connection
 
 from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.limits.newest import sql
+from django_pgbus.limits.newest.reading import PAGE_SIZE
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.uniqueness import keep_last_sql as sql
-from django_pgbus.uniqueness.keep_last import PAGE_SIZE
 from django_pgbus.uniqueness.policy import Unique
 from tests.architecture.backlog import copy_tables
 from tests.support.plans import explained, explained_prepared
@@ -15,7 +15,11 @@ from tests.support.sessions import execute
 pytestmark = pytest.mark.django_db
 
 ROWS = 100_000
-TABLES = {"pgbus_messages": ("", ""), "pgbus_blocked_executions": (", waits_for, key", ", 'semaphore', 'k'")}
+TABLES = {
+    "pgbus_messages": ("", ""),
+    "pgbus_delayed": (", due_at, reason", ", now(), 'retry'"),
+    "pgbus_blocked_executions": (", waits_for, key", ", 'semaphore', 'k'"),
+}
 
 
 def rules(key):
@@ -30,14 +34,10 @@ def rows_read(statement, **params):
 
 
 def assert_one_page_is_read():
-    for key, below, expected in [("hot", ROWS, PAGE_SIZE), ("hot", ROWS // 2, PAGE_SIZE), ("other", ROWS, 0)]:
-        assert rows_read(sql.DUPLICATES, tasks=["t"], rules=[rules(key)], below=[below], limit=PAGE_SIZE) == expected
-    for statement in (
-        sql.LOCK_READY_DUPLICATES,
-        sql.LOCK_WAITERS,
-        sql.ARCHIVE_REPLACED_READY,
-        sql.ARCHIVE_REPLACED_PARKED,
-    ):
+    for key, expected in [('"hot"', PAGE_SIZE), ('"other"', 0)]:
+        assert rows_read(sql.JOBS_OF_KEYS, tasks=["t"], keys=[key], limit=PAGE_SIZE) == expected
+    assert rows_read(sql.WAITING_CALLS, after=1 - 2**63, limit=PAGE_SIZE) <= PAGE_SIZE
+    for statement in (*sql.LOCK.values(), *sql.ARCHIVE.values()):
         assert rows_read(statement, ids=list(range(PAGE_SIZE)), notes=[""] * PAGE_SIZE) <= PAGE_SIZE
 
 
@@ -57,7 +57,6 @@ def test_merging_reads_one_page_of_duplicates(table):
         with connection.connection.transaction(force_rollback=True):
             execute(PIN_PLANS.sql)
             assert_one_page_is_read()
-            generic = explained_prepared(sql.DUPLICATES.sql, "NULL, NULL, NULL, 1")
-            assert ["hashtextextended" in node["Index Cond"] for node in generic if "Relation Name" in node] == [
-                True
-            ] * 2
+            generic = explained_prepared(sql.JOBS_OF_KEYS.sql, "NULL, NULL, 1")
+            scans = [node for node in generic if node.get("Relation Name") in TABLES]
+            assert ["hashtextextended" in node["Index Cond"] for node in scans] == [True] * len(TABLES)

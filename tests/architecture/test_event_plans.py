@@ -188,27 +188,29 @@ def test_of_ten_thousand_subscriptions_only_candidates_are_read(planner, state):
 # --- claims -------------------------------------------------------------------------------------------
 
 EVENTS = f"ARRAY['{uuid.UUID(int=1)}', '{uuid.UUID(int=2)}']::uuid[], ARRAY['app.a', 'app.b']"
+TOPICS_OF_EVENTS = "ARRAY['orders.paid', 'orders.paid']"
 PAIRS = "ARRAY[1, 2]::bigint[], ARRAY[1, 1]"
 PINNED = {
     "FIND": f"'30 s', {EVENTS}",
-    "TAKE": f"'30 s', {EVENTS}, {PAIRS}",
+    "TAKE": f"'30 s', {EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
     "RENEW_LEASES": f"{PAIRS}, '{{1,2}}', '30 s'",
-    "COMPLETE": f"{EVENTS}, {PAIRS}",
+    "COMPLETE": f"{EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
     "RELEASE": PAIRS,
 }
 GIVEN = {
     "lease": "30 s",
     "events": [uuid.UUID(int=1), uuid.UUID(int=2)],
     "handlers": ["app.a", "app.b"],
+    "topics": ["orders.paid", "orders.paid"],
     "ids": [1, 2],
     "deliveries": [1, 1],
     "claimed_at": [1, 2],
 }
 FOUND_BY = {
     "FIND": {"event_id, handler"},
-    "TAKE": set(),  # by ON CONFLICT, which is the index
+    "TAKE": {"event_id, handler"},
     "RENEW_LEASES": {"message_id", "event_id, handler"},
-    "COMPLETE": set(),
+    "COMPLETE": {"event_id, handler"},
     "RELEASE": {"message_id", "event_id, handler"},
 }
 
@@ -251,9 +253,9 @@ def test_the_arguments_are_in_the_order_of_their_names():
     """What is explained is what the code sends: PREPARE numbers the names as they come."""
     order = {
         "FIND": "lease events handlers",
-        "TAKE": "lease events handlers ids deliveries",
+        "TAKE": "lease events handlers topics ids deliveries",
         "RENEW_LEASES": "ids deliveries claimed_at lease",
-        "COMPLETE": "events handlers ids deliveries",
+        "COMPLETE": "events handlers topics ids deliveries",
         "RELEASE": "ids deliveries",
     }
     for name, given in order.items():

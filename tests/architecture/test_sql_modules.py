@@ -27,7 +27,6 @@ EXCEPTIONS = {
     "postgres/tenants.py",
     # They put the name of a table into the statement at run time.
     "schedules/beat/sources.py",
-    "streams/layout.py",
     "streams/logs.py",
     "streams/partitions.py",
     # It has the fragments that the `sql` modules share.

@@ -20,9 +20,8 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
     for file in sorted(PACKAGE.rglob("*.py")):
         source = file.read_text(encoding="utf-8")
         begins = re.search(r"\b(retrying|atomically|all_or_each|transition_for|operations\.\w+)\(", source)
-        creates = file == PACKAGE / "tasks" / "create.py"  # It leaves the transaction to jobs/inserting.py.
         commits = file == PACKAGE / "contrib" / "celery" / "committing.py"  # It begins and retries transactions itself.
-        if file.name == "sweeps.py" or not (begins or creates or commits):
+        if file.name == "sweeps.py" or not (begins or commits):
             continue
         for node in ast.parse(source).body:
             if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):

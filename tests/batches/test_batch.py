@@ -12,7 +12,7 @@ from unittest import mock
 
 import psycopg
 import pytest
-from asgiref.sync import async_to_sync
+from asgiref.sync import async_to_sync, sync_to_async
 from django.db import IntegrityError, connection, transaction
 from django.db.backends.postgresql.base import DatabaseWrapper
 
@@ -359,6 +359,61 @@ def test_an_empty_asynchronous_block_ends_at_once():
 
     assert async_to_sync(run)().progress().finished_at is not None
     assert called() == {"finish": 1, "success": 1}
+
+
+def rolled_back():
+    with transaction.atomic():
+        noop.enqueue()
+        transaction.set_rollback(True)
+    return []
+
+
+def committed():
+    with transaction.atomic():
+        return [noop.enqueue()]
+
+
+def in_a_rolled_back_savepoint():
+    with transaction.atomic():
+        return [noop.enqueue(), *rolled_back(), noop.enqueue()]
+
+
+def in_a_savepoint_of_a_rolled_back_transaction():
+    with transaction.atomic():
+        committed()
+        transaction.set_rollback(True)
+    return []
+
+
+def committed_behind_a_failing_hook():
+    with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+        transaction.on_commit(lambda: 1 / 0)
+        kept = [noop.enqueue()]
+    return kept
+
+
+@pytest.mark.parametrize("outer", [contextlib.nullcontext, transaction.atomic], ids=["autocommit", "in a transaction"])
+@pytest.mark.parametrize(
+    "enqueue",
+    [
+        rolled_back,
+        committed,
+        in_a_rolled_back_savepoint,
+        in_a_savepoint_of_a_rolled_back_transaction,
+        committed_behind_a_failing_hook,
+    ],
+)
+def test_an_async_block_drops_only_the_jobs_of_inner_transactions_that_rolled_back(enqueue, outer):
+    kept = []
+
+    async def run():
+        async with Batch():
+            kept.extend([await noop.aenqueue(), *await sync_to_async(enqueue)()])
+
+    with contextlib.suppress(ZeroDivisionError), outer():
+        async_to_sync(run)()
+    members = Message.objects.filter(task=noop.module_path, batch_id=Row.objects.get().id)
+    assert {str(member.id) for member in members} == {result.id for result in kept}
 
 
 def test_an_async_block_accepts_bulk_members():

@@ -343,7 +343,7 @@ def test_no_transaction_locks_keys_with_two_statements():
     bodies = [job(tasks.limited, "a"), job(tasks.ship), job(tasks.debounced, "a", 1), job(tasks.unique, {"id": 1})]
     with CaptureQueriesContext(connection) as queries:
         store(*(message(str(number), body) for number, body in enumerate(bodies)))
-    assert sum("INSERT INTO pgbus_inbox_messages" in query["sql"] for query in queries) == 3
+    assert sum("INSERT INTO pgbus_inbox_messages" in query["sql"] for query in queries) == 2
 
 
 def test_old_ids_are_purged_in_bounded_steps(monkeypatch):

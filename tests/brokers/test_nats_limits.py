@@ -122,7 +122,7 @@ def test_changes_to_the_consumer_that_lose_messages_are_reverted(broker, api):
 
 
 @pytest.mark.parametrize("may_read_messages", [True, False])
-def test_the_permissions_that_0_3_0_documented_suffice(settings, may_read_messages):
+def test_permissions_for_only_the_basic_calls_suffice(settings, may_read_messages):
     calls = ["STREAM.INFO.pgbus", "STREAM.CREATE.pgbus", "CONSUMER.LIST.pgbus"]
     calls += [f"CONSUMER.{call}.pgbus.east~default" for call in ("INFO", "DURABLE.CREATE", "MSG.NEXT", "DELETE")]
     calls += ["STREAM.MSG.GET.pgbus"] * may_read_messages

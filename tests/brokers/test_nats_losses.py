@@ -83,7 +83,7 @@ def test_messages_after_a_lost_end_of_the_stream_arrive(server, tmp_path, caplog
 
 def test_a_consumer_ahead_of_its_stream_is_corrected_without_a_record(server, tmp_path):
     cut_power(server, tmp_path, kept="ab", lost="cde")
-    InboxState.objects.update(status={})  # as after an upgrade from 0.2.0
+    InboxState.objects.update(status={})  # no status has been stored yet
     # Newer servers move such a consumer back when they start.
     is_ahead = get_transport().status(subscription()).is_ahead
     assert any(found.grade is Grade.FAIL for found in doctor.check()) == is_ahead

@@ -183,6 +183,33 @@ def test_a_too_large_entry_is_one_dead_letter_and_its_neighbours_arrive(broker, 
     assert len(sends) == 1
 
 
+@pytest.mark.parametrize("fault", [{"subject": "pgbus.east", "text": "x" * 1000}, {}], ids=["rejected", "not built"])
+@pytest.mark.parametrize(
+    ("options", "before", "after"),
+    [({}, [1, 4], [1, 4, 2, 3]), ({"on_dead_letter": "continue"}, [1, 4, 3], [1, 4, 3, 2])],
+)
+def test_an_entry_that_cannot_be_sent_halts_its_key(broker, fault, options, before, after):
+    defaults = {}
+    relay(
+        "out",
+        subject=lambda entry: (defaults | entry.payload)["subject"],
+        key=lambda entry: entry.payload["key"],
+        **options,
+    )
+    good = {"subject": "pgbus.east"}
+    contents = [("a", good), ("a", fault), ("a", good), ("b", good)]
+    Stream("out").append_many([{"n": n, "key": key, **more} for n, (key, more) in enumerate(contents, 1)])
+    broker.max_payload = 800
+    consume_stream("out", raise_failures=False)
+    assert [payload["n"] for payload in payloads(broker.messages)] == before
+
+    broker.max_payload = 5000
+    defaults.update(good)
+    retry_entries.redrive(id for (id,) in execute("SELECT id FROM pgbus_stream_exceptions"))
+    consume_stream("out")
+    assert [payload["n"] for payload in payloads(broker.messages)] == after
+
+
 def test_a_redriven_entry_keeps_its_id(broker, sends):
     relay("out", to="east")
     Stream("out").append_many([1, "x" * 1000])
@@ -300,6 +327,23 @@ def test_the_shard_of_a_key_never_changes():
     assert shard_of("order-1", 1000) == 396
 
 
+@pytest.mark.parametrize(
+    ("target", "key"),
+    [
+        (charge, lambda order: f"order-{order}"),
+        (charge, lambda card, order: f"order-{order}"),
+        (charge, lambda pk, number: f"order-{pk}"),
+        (charge, lambda: "order-1"),
+        ("other.tasks.charge", lambda: "order-1"),
+        ("other.tasks.charge", lambda order, *args, **kwargs: f"order-{order}"),
+    ],
+)
+def test_every_spelling_of_a_call_reaches_the_same_shard(broker, target, key):
+    sender = remote(target, to="warehouse", key=key)
+    jobs = [sender.enqueue(1, "visa"), sender.enqueue(1, card="visa"), sender.enqueue(card="visa", order=1)]
+    assert {job.shard for job in jobs} == {shard_of("order-1", 64)}
+
+
 def test_the_tasks_own_key_chooses_the_database(broker):
     shard = shard_of("order-1", 64)
     database = "east" if shard < 32 else "west"
@@ -375,7 +419,7 @@ def test_remote_jobs_are_stored_by_one_insert_in_the_callers_transaction(broker)
         (InvalidKey, lambda: remote(label, to="warehouse").enqueue(1)),
         (InvalidKey, lambda: remote("other.tasks.pack", to="warehouse").enqueue(1)),
         (InvalidKey, lambda: remote(ship, to="warehouse", key=lambda order: None).enqueue(1)),
-        (InvalidKey, lambda: remote(ship, to="warehouse", key=lambda: "a").enqueue(1)),
+        (InvalidKey, lambda: remote(label, to="warehouse", key=lambda order, unknown: "a")),
         (InvalidKey, lambda: remote(ship, to="warehouse", key=1.5)),
         (InvalidTask, lambda: remote("pack", to="billing")),
         (InvalidTask, lambda: remote(print, to="billing")),

@@ -150,7 +150,7 @@ def test_tasks_that_take_a_lock_are_named_unless_they_are_sent_at_once(project, 
         app.task(name=f"uses-{base.__name__}", base=base, shared=False)(ids)
     app.task(name="uses-option", base=Locking, send_at_once=True, shared=False)(ids)
     [message] = checks.check_celery()
-    assert (message.id, "uses-Locking" in message.msg, message.msg.count("uses-")) == ("pgbus.W028", True, 1)
+    assert (message.id, "uses-Locking" in message.msg, message.msg.count("uses-")) == ("pgbus.E028", True, 1)
     settings.PGBUS = settings.PGBUS | {"CELERY_SEND_AT_ONCE": True}
     assert ids() == []
 
@@ -162,7 +162,7 @@ def test_tasks_that_take_a_lock_are_named_unless_they_are_sent_at_once(project, 
         ({"CELERY_TASK_ROUTES": {"a.*": {"priority": 1}}}, ["W029"]),
         ({"CELERY_TASK_DEFAULT_PRIORITY": 5, "CELERY_BROKER_TRANSPORT_OPTIONS": {"priority_steps": [0, 9]}}, []),
         ({"CELERY_TASK_DEFAULT_PRIORITY": 5, "CELERY_TASK_QUEUE_MAX_PRIORITY": 9}, []),
-        ({"CELERY_BROKER_TRANSPORT_OPTIONS": {"global_keyprefix": "a", "queue_name_prefix": "b"}}, ["W032", "W032"]),
+        ({"CELERY_BROKER_TRANSPORT_OPTIONS": {"global_keyprefix": "a", "queue_name_prefix": "b"}}, ["E032", "E032"]),
         ({"CELERY_TASK_ROUTES": {"billing.*": {"queue": "billing"}, "celery.*": "own", "gone": "own"}}, ["W031"]),
         ({"CELERY_BROKER_URL": "pgbus://localhost:1"}, ["E024"]),
     ],

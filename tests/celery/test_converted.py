@@ -8,11 +8,11 @@ import pytest
 from celery import chord
 from django.db import transaction
 
-from django_pgbus import Batch, current_job, ensures_uniqueness, limits_concurrency, task
+from django_pgbus import Batch, GiveUp, current_job, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
 from django_pgbus.jobs import operations
-from django_pgbus.models import Archived, Delayed, Message
+from django_pgbus.models import Archived, Delayed, Message, Semaphore
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import redriving
@@ -53,6 +53,12 @@ def droppable():
     tasks.seen.append("ran")
 
 
+@limits_concurrency(to=1, key=lambda customer_id, order_id: f"order-{order_id}")
+@task
+def keyed(order_id, customer_id):
+    tasks.seen.append(Semaphore.objects.get().key)
+
+
 def signature(native, *args):
     return app.signature(getattr(native, "module_path", native.name), args, immutable=True)
 
@@ -68,6 +74,17 @@ def test_a_transactional_job_ends_in_the_transaction_of_its_writes():
 @task
 def ordered(number):
     tasks.seen.append(number)
+    if tasks.seen == ["fails once"]:
+        raise GiveUp("The service is down.")
+
+
+def test_the_dead_letter_of_an_ordered_task_halts_its_key():
+    first, _ = (signature(ordered, name).delay() for name in ("fails once", "later"))
+    run_all()
+    assert (tasks.seen, first.state) == (["fails once"], "FAILURE")
+    redriving.redrive([job_of(first).id])
+    run_all()
+    assert tasks.seen == ["fails once", "fails once", "later"]
 
 
 def test_an_ordered_task_refuses_options_that_would_change_the_order():
@@ -190,6 +207,12 @@ def test_a_worker_reports_limited_jobs_and_enforces_the_hard_limit(celery_worker
     celery_worker("--threads=2", hard_margin=0.2, logs_drain=True)
     assert ended(chord(signature(tasks.converted_with_limit) for _ in range(6))(signature(add, 1, 1))) == 2
     assert isinstance(ended(signature(tasks.converted_blocks).apply_async(time_limit=0.2)), TaskTimeout)
+
+
+def test_a_key_function_gets_the_arguments_of_a_message_by_name():
+    signature(keyed, 1, 7).delay()
+    run_all()
+    assert tasks.seen == ["order-1"]
 
 
 @app.task(name="custom-name", bind=True)

@@ -86,5 +86,5 @@ def test_a_positional_argument_is_found_by_its_name_unless_it_is_hidden():
     log_in.delay("bob", "ada")
     log_in.apply_async(("ada", "hunter2"), argsrepr="(hidden)")
     first = min(int(job.id) for job in enqueued())
-    for text in ("user=ada", "password=hunter2"):
-        assert [job.id for job in search.find(JobFilter(text=text)).jobs] == [first]
+    assert [job.id for job in search.find(JobFilter(text="user=ada")).jobs] == [first]
+    assert not search.find(JobFilter(text="password=hunter2")).jobs

@@ -221,8 +221,8 @@ def above(): pass
 def below(): pass
 """
     done = check(tmp_path, PLAIN | {"shop/tasks.py": tasks})
-    assert done.returncode == 0
-    assert re.findall(r"pgbus\.W038.*shop\.tasks\.(\w+)", done.stdout) == ["above", "below"]
+    assert done.returncode == 1
+    assert re.findall(r"pgbus\.E038.*shop\.tasks\.(\w+)", done.stdout) == ["above", "below"]
 
 
 OWN_COMMANDS = """

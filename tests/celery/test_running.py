@@ -30,6 +30,16 @@ from tests.processes.support.harness import count, execute, value
 pytestmark = pytest.mark.django_db
 
 
+def test_the_backend_gets_the_real_reprs_and_the_log_masked_ones(listen, caplog):
+    caplog.set_level("INFO", logger="celery.worker.strategy")
+    received = listen(signals.task_received)
+    add.delay([{"token": "tok_12345"}], [])
+    run_enqueued()
+    assert "tok_12345" in received[0]["request"].request_dict["argsrepr"]
+    [record] = [record for record in caplog.records if record.name == "celery.worker.strategy"]
+    assert "{'token': '********'}" in record.data["args"]
+
+
 def test_the_request_is_complete():
     signature = tasks.describe.s().set(headers={"tenant": "a"}, priority=3, time_limit=60, soft_time_limit=50)
     signature.stamp(batch="b")

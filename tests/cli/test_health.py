@@ -196,13 +196,10 @@ def test_a_schedule_is_failing_until_a_later_job_succeeds(admin_client):
 
 
 @pytest.mark.usefixtures("clock")
-def test_a_schedule_keeps_its_newest_runs_and_the_last_job_of_an_older_worker():
+def test_a_schedule_keeps_its_newest_runs():
     schedule("one", plain, cron=HOURLY, timezone="UTC", missed="all")
     ids = [int(job.id) for job in fire(at(12)).results]
     assert [run["job"] for run in document("schedules", "one")["runs"]] == ids[::-1][:MAX_RUNS]
-    Schedule.objects.update(last_job_id=(letter := DeadLetterFactory().pk))
-    found = document("schedules", "one")
-    assert (found["runs"][0]["job"], found["schedules"][0]["state"]) == (letter, "failing")
 
 
 @pytest.mark.usefixtures("clock")

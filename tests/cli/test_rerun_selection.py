@@ -210,7 +210,7 @@ def test_a_later_selection_runs_the_pair_again():
 
 
 def test_an_event_id_names_another_event_in_each_tenant(monkeypatch):
-    monkeypatch.setattr(tenant_keys, "_middleware_name", lambda: "tenant")
+    monkeypatch.setattr(tenant_keys, "middleware_name", lambda: "tenant")
     event = uuid4()
     for tenant in ("acme", "globex", "acme"):
         handled(event, payload=f'{{"payload":1,"headers":{{}},"context":{{"tenant":"{tenant}"}}}}')

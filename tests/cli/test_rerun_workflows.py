@@ -11,13 +11,15 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import Batch, GiveUp, ensures_uniqueness, task, workflows
+from django_pgbus import Batch, GiveUp, ensures_uniqueness, publish, subscribe, task, workflows
 from django_pgbus.actions import jobs as actions
 from django_pgbus.actions import rerun
 from django_pgbus.admin.jobs import selection
+from django_pgbus.events import subscriptions
+from django_pgbus.events.handlers import handlers
 from django_pgbus.management.cli import changes
 from django_pgbus.models import Archived
-from django_pgbus.testing import run_enqueued
+from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
@@ -169,6 +171,68 @@ def test_members_and_callbacks_of_a_batch_run_once(rerun_all):
     assert str(rerun.BATCH_MEMBERS) in " ".join(pgbus("rerun", "--since", "1h", "--dry-run").err.split())
     rerun_all()
     assert run_jobs() == [0, 1, 2]
+
+
+@task
+def label_in_batch():
+    with Batch(on_finish=report):
+        label.enqueue(1)
+        label.enqueue(2)
+
+
+@task
+async def alabel_in_batch():
+    async with Batch(on_finish=report):
+        await label.aenqueue(1)
+        await label.aenqueue(2)
+
+
+@task
+def label_in_step():
+    workflows.step("labels", label_in_batch.call)
+
+
+@task
+def label_through_a_member():
+    with Batch():
+        label_in_batch.enqueue()
+
+
+@subscribe("parcels.packed", idempotent=True)
+def label_on_event(event):
+    label_in_batch.call()
+
+
+def publish_packed():
+    subscriptions.declare([handlers[f"{__name__}.label_on_event"]])
+    publish("parcels.packed")
+
+
+CREATORS = {
+    "task": lambda: label_in_batch.enqueue(),
+    "coroutine": lambda: alabel_in_batch.enqueue(),
+    "step": lambda: label_in_step.enqueue(),
+    "member": lambda: label_through_a_member.enqueue(),
+    "handler": publish_packed,
+}
+
+
+@pytest.mark.parametrize("creator", CREATORS)
+def test_a_batch_runs_once_when_its_creator_runs_again_too(creator, rerun_all):
+    CREATORS[creator]()
+    for _ in range(2):  # The second selection also has the first rerun and its batch.
+        deliver_published()
+        assert run_jobs() == [0, 1, 2]
+        rerun_all()
+    deliver_published()
+    assert run_jobs() == [0, 1, 2]
+
+
+def test_members_run_again_without_their_creator():
+    label_in_batch.enqueue()
+    run_jobs()
+    document("rerun", *ids_of(label), "--yes")
+    assert run_jobs() == [1, 2]
 
 
 @pytest.mark.parametrize("tasks", [(label,), (dispatch, label)], ids=["no ancestor", "only the grandparent"])

@@ -1,36 +1,41 @@
 """
-Read, compare and extend `released_surface.txt`. At a release, add what is new with:
+Read, compare and write the snapshots of the public surface and of the names in stored data. Write them again with:
 
     python3 dev.py run -m tests.compatibility.surface
 
-The command adds a Python name only if the manual documents it or stored data refers to it, and prints the others. It never
-removes anything from the list. An optional argument names another checkout to describe.
+The command prints each break that it records. Give that its upgrade step in the changelog.
 """
 
 import os
 import re
 import sys
-from pathlib import Path
 
 from tests.compatibility.database import HERE, LATEST, ROOT, configured_server, released_database, run_program
 from tests.compatibility.manual import is_documented, read_manual
 
 RELEASED = HERE / "released_surface.txt"
-HEADER = """\
-# The public surface of all released versions. Extend it with: python3 dev.py run -m tests.compatibility.surface
-# Each line is "kind name: facts". The name and each of its facts must stay. New names and facts are allowed.
-# f(x) is the parameter x of f, and f().result is what f returns. A new parameter must be optional.
+STORED = HERE / "stored_names.txt"
+FORMAT = """\
+# Written by: python3 dev.py run -m tests.compatibility.surface
+# Each line is "kind name: facts". f(x) is the parameter x of f, and f().result is what f returns.
 """
+RELEASED_HEADER = "# What the user docs show. Losing a name or a fact needs an upgrade step in the changelog.\n"
+STORED_HEADER = "# The names that stored data refers to. Each name and each of its facts must stay.\n"
 
 
-def current_surface(source=ROOT):
+def current_surface():
     with released_database(configured_server(), LATEST) as database:
-        return {name: set(facts) for name, facts in run_program("describe", database, LATEST, source=source).items()}
+        return {name: set(facts) for name, facts in run_program("describe", database, LATEST).items()}
 
 
-def released_surface():
-    lines = (line.partition(": ") for line in RELEASED.read_text("utf-8").splitlines() if not line.startswith("#"))
+def read(file):
+    lines = (line.partition(": ") for line in file.read_text("utf-8").splitlines() if not line.startswith("#"))
     return {name: set(facts.split()) for name, _, facts in lines}
+
+
+def write(file, header, surface):
+    lines = [f"{name}: {' '.join(sorted(facts))}" if facts else name for name, facts in sorted(surface.items())]
+    file.write_text(header + FORMAT + "\n".join(lines) + "\n", encoding="utf-8")
 
 
 def required_by(name, facts):
@@ -39,16 +44,21 @@ def required_by(name, facts):
     return parameter[1] if parameter and "optional" not in facts else None
 
 
-def extended(released, current, manual):
-    """Return `current` without the new Python names that are internal."""
+def stored(surface):
+    return {name: facts for name, facts in surface.items() if name.startswith("stored-")}
 
-    def is_promised(name):
-        kind, _, path = name.partition(" ")
-        return name in released or kind != "python" or "stored" in current[name] or is_documented(path, manual)
 
-    names = set(filter(is_promised, current))
+def documented(surface, manual):
+    """Return the part of `surface` that the manual shows."""
     # Every caller passes the required parameters, even if the manual shows them only by position.
-    return {name: facts for name, facts in current.items() if name in names or required_by(name, facts) in names}
+    shown = {name for name, facts in surface.items() if required_by(name, facts) or is_documented(name, manual)}
+    hidden = (surface.keys() - shown) | stored(surface).keys()
+
+    def is_hidden(name):
+        """The members, parameters and results of a hidden name are hidden too."""
+        return any(name[: end.start()] in hidden for end in re.finditer(r"[.(]|$", name))
+
+    return {name: facts for name, facts in surface.items() if not is_hidden(name)}
 
 
 def breaking_changes(released, current):
@@ -64,18 +74,17 @@ def breaking_changes(released, current):
     return sorted(changes)
 
 
-def main(source=ROOT):
+def main():
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "tests.settings")
-    released, current = released_surface(), current_surface(source)
-    if changes := breaking_changes(released, current):
-        sys.exit("\n".join(["The list was not extended, because these changes break it:", *changes]))
-    recorded = extended(released, current, read_manual(Path(source)))
-    lines = [f"{name}: {' '.join(sorted(facts))}" if facts else name for name, facts in sorted(recorded.items())]
-    RELEASED.write_text(HEADER + "\n".join(lines) + "\n", encoding="utf-8")
-    for name in sorted(current.keys() - recorded.keys()):
-        print(f"Left out, because the manual does not document it: {name}")
-    print(f"Added {len(recorded) - len(released)} names to {RELEASED.name}.")
+    current = current_surface()
+    if changes := breaking_changes(read(STORED), current):
+        sys.exit("\n".join(["Nothing was written, because these changes break stored data:", *changes]))
+    public = documented(current, read_manual(ROOT))
+    for change in breaking_changes(read(RELEASED), public):
+        print(f"Needs an upgrade step in CHANGELOG.md: {change}")
+    write(RELEASED, RELEASED_HEADER, public)
+    write(STORED, STORED_HEADER, stored(current))
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

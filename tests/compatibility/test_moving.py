@@ -6,10 +6,9 @@ import sys
 import pytest
 
 from django_pgbus.embedded import find_binaries
-from tests.compatibility.database import HERE, ROOT, environment
+from tests.compatibility.database import HERE, environment, released_database
 from tests.compatibility.servers import POSTGRES_15, server
 from tests.processes.support.harness import until
-from tests.support.previous_release import released  # noqa: F401
 
 pytestmark = [pytest.mark.release, pytest.mark.processes, pytest.mark.timeout(300)]
 
@@ -21,8 +20,8 @@ INDEXES = """
 """
 
 
-def manage(on, *arguments, source=ROOT):
-    variables = environment(on.database, "0.1.0", source=source) | {"DJANGO_SETTINGS_MODULE": "moving_app.settings"}
+def manage(on, *arguments, app="moving_app"):
+    variables = environment(on.database, "0.1.0") | {"DJANGO_SETTINGS_MODULE": f"{app}.settings"}
     command = [sys.executable, "-m", "django", *arguments]
     done = subprocess.run(command, env=variables, cwd=HERE / "project", capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -32,21 +31,21 @@ def append(on, *numbers):
     on.sql(f"INSERT INTO pgbus_stream_1 (payload) SELECT to_json(unnest(ARRAY{list(numbers)}))")
 
 
-def drain(on, source=ROOT):
+def drain(on):
     """Run a worker until the group and the relay have caught up, and return all that the group has handled."""
-    manage(on, "runworker", "--burst", source=source)
+    manage(on, "runworker", "--burst")
     assert (
         on.sql("SELECT committed FROM pgbus_stream_cursors") == on.sql("SELECT max(position) FROM pgbus_stream_1") * 2
     )
     return on.sql("SELECT number FROM handled ORDER BY 1")
 
 
-def fill(on, source=ROOT):
+def fill(on):
     """Leave a stream with the handled entries 1 and 2, a gap, and the unhandled entry 3."""
     on.sql("CREATE TABLE handled (number int PRIMARY KEY)")
-    manage(on, "migrate", source=source)
+    manage(on, "migrate")
     append(on, 1, 2)
-    assert drain(on, source) == [1, 2]
+    assert drain(on) == [1, 2]
     on.sql("SELECT nextval('pgbus_stream_1_position')")
     append(on, 3)
 
@@ -75,42 +74,39 @@ def test_pg_upgrade_from_postgresql_15(new):
     assert drain(new) == [1, 2, 3, 4]
 
 
-@pytest.mark.parametrize("released", ["0.3.0"], indirect=True)
-def test_a_backup_with_the_streams_of_0_3_0_is_restored_over_its_database(old, released):  # noqa: F811
-    fill(old, released)
-    # This is too large to be indexed while appends wait.
-    old.sql(
-        "INSERT INTO pgbus_stream_1 (payload) SELECT ('3' || repeat(' ', 1500))::json FROM generate_series(1, 2000)"
-    )
-    files = "SELECT pg_relation_filenode('pgbus_stream_1_p0')"
-    before = old.sql(files)
-    manage(old, "migrate")
-    assert old.sql(files) == before
-    assert set(old.sql(INDEXES)) == {True}
-    assert old.sql(
-        "WITH gone AS (DELETE FROM pgbus_stream_1 WHERE position > 4 RETURNING 1) SELECT count(*) FROM gone"
-    ) == [2000]
-
-    older_worker = """
-from django_pgbus import Stream
-from django_pgbus.streams import partitions
-partitions.attach(1, 100_000, 3)
-Stream("late").ensure()
-"""
-    manage(old, "shell", "-c", older_worker, source=released)
-    assert old.sql("SELECT count(*) FROM pg_indexes WHERE tablename = 'pgbus_stream_1_p3'") == [1]
-    append(old, 4)
-    assert drain(old, released) == [1, 2, 3, 4]
-    manage(old, "migrate")
-    assert set(old.sql(INDEXES)) == {True}
-
-    append(old, 5)
-    old.run("pg_dump", "-Fc", "-f", "backup")
+def restore_over_itself(on, *, before_each):
+    on.run("pg_dump", "-Fc", "-f", "backup", on.database["NAME"])
     for options in (["--single-transaction"], ["-j", "4"], ["--if-exists", "--single-transaction", "--schema=public"]):
-        old.sql("SELECT pgbus_attach_partition(1, 4)")  # The backup does not know this partition.
-        old.sql("DELETE FROM handled")
-        old.run("pg_restore", "--clean", "--exit-on-error", *options, "-d", "postgres", "backup")
+        on.sql("SELECT pgbus_attach_partition(1, 4)")  # The backup does not know this partition.
+        on.sql(before_each)
+        on.run("pg_restore", "--clean", "--exit-on-error", *options, "-d", on.database["NAME"], "backup")
+        assert set(on.sql(INDEXES)) == {True}
+
+
+def test_stream_tables_with_a_primary_key_are_converted_in_place_and_can_be_restored_over(old):
+    files = "SELECT pg_relation_filenode('pgbus_stream_1_p0')"
+    entries = "SELECT position FROM pgbus_stream_1 ORDER BY 1"
+    with released_database(old.database, "0.3.0") as old.database:
+        # This is too large to be indexed while appends wait. A plain column is not compressed.
+        old.sql("ALTER TABLE pgbus_stream_1 ALTER payload SET STORAGE PLAIN")
+        old.sql(
+            "INSERT INTO pgbus_stream_1 (payload) SELECT ('3' || repeat(' ', 7000))::json FROM generate_series(1, 500)"
+        )
+        before = old.sql(files), old.sql(entries)
+        manage(old, "migrate", app="upgrade_app")
+        assert (old.sql(files), old.sql(entries)) == before
         assert set(old.sql(INDEXES)) == {True}
+
+        restore_over_itself(old, before_each="DELETE FROM pgbus_stream_1")
+        assert old.sql(entries) == before[1]
+
+
+def test_a_backup_is_restored_over_its_database(old):
+    fill(old)
+    append(old, 4)
+    assert drain(old) == [1, 2, 3, 4]
+    append(old, 5)
+    restore_over_itself(old, before_each="DELETE FROM handled")
     old.sql("SELECT pgbus_append(name, '6') FROM pgbus_streams WHERE id = 1")
     assert drain(old) == [1, 2, 3, 4, 5, 6]
 

@@ -4,8 +4,6 @@ import json
 import pickle
 from typing import Literal
 
-import pytest
-
 from django_pgbus.concurrency import policy as concurrency
 from django_pgbus.limits.rate import policy as rate
 from tests.compatibility import declarable
@@ -14,8 +12,6 @@ from tests.compatibility.project.stored_rules import read, write
 from tests.support.mutations import fails_if, without_code
 from tests.support.previous_release import PREVIOUS
 from tests.support.previous_release import released as released
-
-with_previous_release = pytest.mark.parametrize("released", [PREVIOUS], indirect=True)
 
 
 def in_release(released, function, items):
@@ -56,12 +52,14 @@ def longer_periods(monkeypatch):
     monkeypatch.setattr(rate, "MAX_PER_SECONDS", rate.MAX_PER_SECONDS * 2)
 
 
-def assert_release_reads_all(released):
+@fails_if(log_on_conflict, skip_on_dead_letter, longer_periods)
+def test_the_previous_release_reads_every_declarable_value(released):
     texts = declarable_texts()
     results = dict(zip(texts, in_release(released, read, texts), strict=True))
     advice = "Store an old value and a new field with a default, or require a new feature."
 
     assert [text for text, result in results.items() if "error" in result] == [], advice
+    assert [text for text in texts if read(text) != {"text": text}] == [], "This code must write back what it reads."
     # The release may drop a field that it does not know. If it drops or changes another, it has misread the job.
     kept = {text: fields_in(result["text"]) for text, result in results.items() if "text" in result}
     known = {field for fields in kept.values() for field in fields}
@@ -70,21 +68,13 @@ def assert_release_reads_all(released):
         assert fields == {field: value for field, value in fields_in(text).items() if field in known}, advice
 
 
-@with_previous_release
-@fails_if(log_on_conflict, skip_on_dead_letter, longer_periods)
-def test_the_previous_release_reads_every_declarable_value(released):
-    assert_release_reads_all(released)
+def with_the_halt_spelled_out(rules, others):
+    """Return a job as the previous release must declare it, whose ordered keys do not halt by default."""
+    if rules.get("limit", {}).get("ordered"):
+        rules = {**rules, "limit": {"on_dead_letter": "halt", **rules["limit"]}}
+    return rules, others
 
 
-@with_previous_release
-def test_a_new_value_may_require_a_feature_that_the_previous_release_lacks(released, monkeypatch):
-    skip_on_dead_letter(monkeypatch)
-    monkeypatch.setattr(concurrency.OrderedLimit, "requires", frozenset({"skipping"}))
-
-    assert_release_reads_all(released)
-
-
-@with_previous_release
 @fails_if(
     without_code(
         "if (value := getattr(self, name)) != default",
@@ -95,14 +85,12 @@ def test_a_new_value_may_require_a_feature_that_the_previous_release_lacks(relea
 def test_the_previous_release_writes_the_same_text(released):
     """SQL searches the text, and a release is identified by its terms, so order and spacing count."""
     jobs = declarable.jobs()
-    results = zip(jobs, in_release(released, write, jobs), strict=True)
+    results = zip(jobs, in_release(released, write, [with_the_halt_spelled_out(*job) for job in jobs]), strict=True)
     accepted = [(job, written) for job, written in results if written]
 
     assert accepted
     for job, written in accepted:
-        assert write(job) == written, job
-
-
-def test_this_code_writes_back_what_it_reads():
-    for text in declarable_texts():
-        assert read(text) == {"text": text}
+        rules, _others = job
+        # That release stored no debounce rule. Such a job now requires a feature, so its workers never read the text.
+        compared = ["terms"] if "debounce" in rules else list(written)
+        assert [write(job)[name] for name in compared] == [written[name] for name in compared], job

@@ -58,7 +58,7 @@ JOBS_0_2_0 = {
     "rate 2": job("SUCCESSFUL"),
     "rate 3": job("READY"),  # The stored limit allows one start in five minutes.
     "debounced": job("SUCCESSFUL", 2),
-    "debounced again": job("READY"),  # A call after the upgrade postponed it.
+    "debounced again": job("SUCCESSFUL", 1),  # A call after the upgrade is a job of its own.
     "secret": job("SUCCESSFUL"),
     "one attempt": job("FAILED", errors=[VALUE_ERROR]),
     "expired": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
@@ -70,14 +70,14 @@ JOBS_0_2_0 = {
 }
 CALLS_0_2_0 = [
     *("after sleep", "before sent early", "child snoozed", "second link", "last link"),
-    *("rate 2", "debounced 2", "secret", "one attempt", "typed", "in context", "scheduled"),
+    *("rate 2", "debounced 2", "debounced again 1", "secret", "one attempt", "typed", "in context", "scheduled"),
     *("member retrying", "on_success export {'file': 8}", "on_failure hooks {'file': 9}"),
     *("message ready", "message refused"),
 ]
 SCENARIOS_0_2_0 = {
     "chain": ["SUCCESSFUL", "20 kg"],
     "progress": [1, 2, "half"],
-    "debounce_merged": True,
+    "debounce_merged": False,
     "secret_key_held": True,
     "typed_result": True,
     "schedules": ["app_0_2_0.tasks.leap_day", "due", "paused"],
@@ -212,7 +212,7 @@ JOBS_0_7_0 = {
     "holds the printer": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
     "has the reservation": job("SUCCESSFUL"),
     "behind the reservation": job("SUCCESSFUL"),
-    "feed 1": job("SUCCESSFUL"),
+    "feed 1": job("FAILED"),  # replaced when it was claimed
     "feed 2": job("FAILED"),  # replaced while it waited for a slot
     "feed 3": job("SUCCESSFUL"),
     "woken long ago": job("SUCCESSFUL", "kept past its expiry"),
@@ -220,7 +220,7 @@ JOBS_0_7_0 = {
 }
 CALLS_0_7_0 = [
     *CALLS_0_6_0,
-    *("has the reservation", "behind the reservation", "feed 1", "feed 3"),
+    *("has the reservation", "behind the reservation", "feed 3"),
     *(f"{group} {entry}" for group in ("atomic", "plain") for entry in ("a1", "a3", "d5", "e6")),
 ]
 SCENARIOS_0_7_0 = {
@@ -340,7 +340,7 @@ def test_data_written_by_0_1_0_is_migrated_and_drained():
 def test_data_written_by_0_2_0_is_migrated_and_drained():
     outcomes = drained("0.2.0")
 
-    rows = {"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 45, "WorkflowWait": 0}
+    rows = {"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 46, "WorkflowWait": 0}
     assert_outcomes(outcomes, jobs=JOBS_0_2_0, calls=CALLS_0_2_0, rows=rows)
     assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
     assert outcomes["scenarios"] == SCENARIOS_0_2_0
@@ -353,7 +353,7 @@ def test_data_written_by_0_3_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_3_0,
         calls=CALLS_0_3_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 69, "Compensation": 0},
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 70, "Compensation": 0},
     )
     assert outcomes["exit_code"] == 1
     order = outcomes["calls"].index
@@ -368,7 +368,7 @@ def test_data_written_by_0_4_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_4_0,
         calls=CALLS_0_4_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 84, "Compensation": 0},
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 85, "Compensation": 0},
         events=EVENTS_0_4_0,
     )
     assert outcomes["exit_code"] == 1
@@ -385,7 +385,7 @@ def test_data_written_by_0_5_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_5_0,
         calls=CALLS_0_5_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 103, "Compensation": 0},
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 104, "Compensation": 0},
         events=EVENTS_0_5_0,
         claims=7,
     )
@@ -400,7 +400,7 @@ def test_data_written_by_0_6_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_6_0,
         calls=CALLS_0_6_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 114, "Compensation": 0},
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 116, "Compensation": 0},
         events=EVENTS_0_6_0,
         claims=8,
     )
@@ -415,7 +415,7 @@ def test_data_written_by_0_7_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_7_0,
         calls=CALLS_0_7_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 125, "Compensation": 0},
         events=EVENTS_0_6_0,
         claims=8,
     )
@@ -434,7 +434,7 @@ def test_data_written_by_0_8_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_7_0,
         calls=CALLS_0_8_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 125, "Compensation": 0},
         events=EVENTS_0_6_0,
         claims=8,
     )
@@ -454,7 +454,7 @@ def test_data_written_by_0_9_0_is_migrated_and_drained():
         outcomes,
         jobs=JOBS_0_9_0,
         calls=CALLS_0_9_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 137, "Compensation": 0},
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 139, "Compensation": 0},
         events=EVENTS_0_9_0,
         claims=12,
     )
@@ -476,7 +476,7 @@ def test_data_written_by_0_10_is_migrated_and_drained(release):
         outcomes,
         jobs=JOBS_0_10_0,
         calls=CALLS_0_10_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 140, "Compensation": 0},
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 142, "Compensation": 0},
         events=EVENTS_0_9_0,
         claims=12,
     )

@@ -298,11 +298,11 @@ def no_replacement_in_batch(job):
 
 
 def released_slot_then_success(job):
-    """The job holds nothing until its retry. It has started, so a newer job does not replace it."""
+    """The job holds nothing until its retry."""
     job.create_yielding()
     job.run("fail")
     until(lambda: execute("SELECT 1 FROM pgbus_delayed WHERE id = %s", job.id))
     assert job.held() == set()
-    meet_successor(job, lambda: operations.run_now([job.id]))
+    operations.run_now([job.id])
     job.wait_for_run(2)
     job.tell("succeed", run=2)

@@ -308,7 +308,7 @@ def test_a_retrying_entry_runs_at_once(load, command):
 def test_one_handler_handles_an_event_again(load, capsys, command):
     load("shop.handlers", first_example(EVENTS))
     publish("orders.created", {"order": 42})
-    run_burst("@*")
+    run_burst("@*", threads=1)  # The output of two threads could interleave.
     reserved, audited = sorted(capsys.readouterr().out.splitlines())
     assert reserved == "Reserving 42"
 

@@ -139,6 +139,8 @@ def test_webhooks_apply_once_and_in_order_despite_repeats_and_failures(webhooks,
         for status in [*statuses, "paid"]:
             webhooks.accept_payment({"id": f"{order}-{status}", "order": order, "status": status})
     with a_stream_worker(), a_stream_worker():
+        until(EntryException.objects.filter(status="dead").exists)  # The failures outlast the entry's attempts.
+        assert pgbus("retry", "--stream", "payments/status", "--yes").code == 0
         until(lambda: committed[1] and not webhooks.payments.lag("status").entries)
     assert not failures
     for writes in committed.values():

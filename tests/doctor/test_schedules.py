@@ -61,7 +61,7 @@ def test_schedules_that_workers_have_not_seen_are_warnings(monkeypatch):
 def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeypatch):
     monkeypatch.setattr(registry, "autodiscover", lambda send_signal: recurring(every=60)(noop))
     monkeypatch.setattr("tests.jobs.noop", None)
-    assert "pgbus.W013" in {finding.where for finding in project.configuration()}
+    assert "pgbus.E027" in {finding.where for finding in project.configuration()}
 
 
 def test_the_connection_budget_includes_the_scheduler():

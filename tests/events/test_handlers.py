@@ -599,7 +599,7 @@ def test_a_receiver_that_fails_does_not_fail_the_run():
 def test_a_displayed_payload_has_its_sensitive_values_masked():
     body = {"a": 1, "token": {"x": 1}, "list": [{"token": "s"}, ["token"]]}
     assert masked_by_key(body, ("token",)) == {"a": 1, "token": "********", "list": [{"token": "********"}, ["token"]]}
-    assert masked_by_key(body, ()) == body
+    assert masked_by_key(body, (), readable=("token",)) == body
     assert masked_by_key("token", ("token",)) == "token"
 
 

@@ -14,9 +14,10 @@ from django_pgbus import publish, signals
 from django_pgbus.apps import _after_migrate
 from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
-from django_pgbus.events.handlers import autodiscover, find_handler, handlers
+from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.events.subscriptions import declare, stored, unbind
 from django_pgbus.models import Message, Subscription
+from django_pgbus.tasks.lookup import autodiscover
 from tests import jobs
 from tests.events import examples, sample_handlers
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401

@@ -63,6 +63,11 @@ def in_child(value):
     return run(value)
 
 
+@task(readable=("page_token",))
+def readable(value, page_token=None):
+    return run(value)
+
+
 @task(sensitive=("value",))
 def sensitive(value):
     return run(value)
@@ -176,6 +181,7 @@ OPTIONS = {
     "transactional": transactional,
     "in_child": in_child,
     "sensitive": sensitive,
+    "readable": readable,
     "unique": unique,
     "alone": alone,
     "limited": limited,

@@ -70,7 +70,7 @@ class Job:
             run = pickle.load(message)
         assert (run.id, run.in_main_thread, run.in_transaction) == (self.id, True, self.task.transactional)
         held = (self.id in constrained.keys().values(), self.id in constrained.slots())
-        assert held == (bool(self.task.unique), bool(self.task.limit))
+        assert held == (bool(self.task.unique or self.task.debounce), bool(self.task.limit))
         return run.attempt
 
     def tell(self, order):
@@ -99,7 +99,7 @@ class Job:
 
 
 def as_callback(job):
-    with Batch(on_finish=job.task, properties={"token": SECRET}):
+    with Batch(on_finish=job.task, properties={"note": SECRET}):
         tasks.previous.enqueue(1)
 
 
@@ -281,6 +281,8 @@ def test_an_option_applies_and_leaves_nothing_behind(cases, settings, tmp_path):
                 job.find()
                 assert_applies(job.task, way, job.id)
                 ending(job)
+                if option == "ordered":  # A dead letter would halt the key.
+                    operations.discard_dead([job.id])
                 until(lambda: not left_behind())
             except Exception as error:
                 error.add_note(

@@ -6,6 +6,7 @@ import json
 import uuid
 from datetime import timedelta
 from unittest import mock
+from unittest.mock import ANY
 
 import pytest
 from asgiref.sync import async_to_sync
@@ -19,6 +20,7 @@ from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, operations
 from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.queues import requirements
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import redriving
@@ -43,7 +45,7 @@ async def as_async_member(task):
 
 
 def as_callback(task):
-    with Batch(on_finish=task, properties={"token": SECRET}):
+    with Batch(on_finish=task, properties={"note": SECRET}):
         pass
     run_enqueued("before")
 
@@ -142,7 +144,8 @@ def start(id):
         )
     (delivery,) = picked.taken
     task = result_of(id).task
-    assert (id in constrained.keys().values(), id in constrained.slots()) == (bool(task.unique), bool(task.limit))
+    has_key = bool(task.unique or constraints.read(delivery.constraints).get(BoundDebounce))
+    assert (id in constrained.keys().values(), id in constrained.slots()) == (has_key, bool(task.limit))
     return delivery
 
 
@@ -189,6 +192,7 @@ def assert_applies(task, way, id):
     delayed = (task.run_after and way not in {"redrive", "restart"}) or (task.debounce and way in DEBOUNCING_WAYS)
     assert (found.state == "delayed") == bool(delayed)
     bound = constraints.read(found.constraints).rules
-    assert [(rule.option, rule.key) for rule in bound] == [(r.option, "key") for r in task.rules if not r.merges_calls]
+    keys = [(rule.option, ANY if rule.merges_calls else "key") for rule in task.rules]  # A debounce key is a hash.
+    assert [(rule.option, rule.key) for rule in bound] == ([] if way == "callback" else keys)
     assert (MASK in repr(result), SECRET in repr(result)) == (bool(task.sensitive), not task.sensitive)
     assert SECRET in json.dumps(result.args)

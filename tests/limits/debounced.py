@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, limits_rate, report_progress, task
 from tests.support.sessions import execute
 
 
@@ -54,10 +54,20 @@ def quick(key, value=None):
     return value
 
 
+@task
+def afterwards(key, value=None): ...
+
+
+@debounce(key=_key, wait=500)
+@task(on_failure=afterwards)
+def reporting(key, value=None):
+    report_progress(value, 10)
+    return value
+
+
 def let_pass(seconds):
     """Move the delayed jobs into the past, as if this many seconds had passed."""
     execute(
-        "UPDATE pgbus_delayed SET due_at = due_at - %s::interval, enqueued_at = enqueued_at - %s::interval, "
-        "first_call_at = first_call_at - %s::interval",
-        [timedelta(seconds=seconds)] * 3,
+        "UPDATE pgbus_delayed SET due_at = due_at - %s::interval, enqueued_at = enqueued_at - %s::interval",
+        [timedelta(seconds=seconds)] * 2,
     )

@@ -2,30 +2,52 @@
 
 from datetime import timedelta
 from decimal import Decimal
+from uuid import uuid4
 
 import pytest
 from asgiref.sync import async_to_sync
+from django.utils import timezone
 
-from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
+from django_pgbus import (
+    Batch,
+    InvalidKey,
+    Limit,
+    Unique,
+    cancel,
+    debounce,
+    enqueue_many,
+    get_progress,
+    task,
+    wait_for_result,
+)
 from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import prepare
 from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
+from django_pgbus.jobs.claim import pick_up, promote_supported, supported_keys
 from django_pgbus.limits import promoting
+from django_pgbus.live.jobs import Subject, read_states
 from django_pgbus.models import Delayed, Message
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import lifecycle
-from django_pgbus.testing import assert_enqueued, run_enqueued
-from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
-from tests.support.mutations import fails_if, without
-from tests.support.queueing import claim_one, complete, fail, make_due, snooze, state
+from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
+from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, reporting, secret, uncapped
+from tests.support.factories import DelayedFactory
+from tests.support.queueing import claim, complete, make_due, state
+from tests.support.terminal import pgbus
 
 pytestmark = pytest.mark.django_db
 
 
-def due_after_first_call():
-    job = Delayed.objects.get()
-    return pytest.approx((job.due_at - (job.first_call_at or job.enqueued_at)).total_seconds(), abs=50)
+def due_in():
+    """Return the seconds until the only job is due, once the calls are merged."""
+    assert len(enqueued()) == 1
+    return pytest.approx((Delayed.objects.get().due_at - timezone.now()).total_seconds(), abs=50)
+
+
+def claim_one():
+    (delivery,) = claim(worker=UNREGISTERED_WORKER)
+    return delivery
 
 
 def values():
@@ -37,17 +59,18 @@ def move(result):
     recover.move_due(["default"])
 
 
-@fails_if(without("DEBOUNCE", ("excluded.payload::text,", "waiting.payload::text,")))
-def test_each_call_postpones_the_job_up_to_at_most_and_the_last_arguments_win():
-    ids = set()
-    for passed, at, due in [(0, 0, 500), (400, 400, 900), (400, 800, 1200), (300, 1100, 1200)]:
+@pytest.mark.parametrize("is_swept", [True, False])
+def test_each_call_postpones_the_job_up_to_at_most_and_the_last_arguments_win(is_swept):
+    for passed, at, due in [(0, 0, 500), (400, 400, 500), (400, 800, 400), (300, 1100, 100)]:
         let_pass(passed)
         assert run_enqueued() == []
-        ids.add(reindex.enqueue("a", at).id)
-        assert due_after_first_call() == due
+        last = reindex.enqueue("a", at)
+        if is_swept:
+            assert due_in() == due
+    assert run_enqueued() == []
     let_pass(100)
     (ran,) = run_enqueued()
-    assert ({ran.id}, ran.return_value) == (ids, 1100)
+    assert (ran.id, ran.return_value) == (last.id, 1100)
     assert not Delayed.objects.exists()
 
 
@@ -55,15 +78,84 @@ def test_without_at_most_calls_keep_postponing_the_job():
     for _ in range(5):
         let_pass(400)
         uncapped.enqueue("a")
-    assert due_after_first_call() == 2100
+        assert run_enqueued() == []
+    assert due_in() == 500
 
 
-def test_a_call_after_at_most_is_the_last_that_the_job_takes():
-    first = reindex.enqueue("a", 1)
-    let_pass(1300)
-    assert reindex.enqueue("a", 2).id == first.id
-    assert reindex.enqueue("a", 3).id != first.id
-    assert values() == [2, 3]
+@pytest.mark.parametrize("declared", [reindex, uncapped])
+def test_a_call_does_not_postpone_a_job_whose_wait_is_over(declared):
+    declared.enqueue("a", 1)
+    let_pass(600)
+    declared.enqueue("a", 2)
+    assert [result.return_value for result in run_enqueued()] == [2]
+    assert not enqueued()
+
+
+@pytest.mark.parametrize("which", [0, 1])
+def test_running_any_call_now_runs_the_last(which):
+    calls = [reindex.enqueue("a", value) for value in (1, 2)]
+    lifecycle.run_now([int(calls[which].id)])
+    assert [result.return_value for result in run_enqueued()] == [2]
+    assert not enqueued()
+
+
+def test_every_call_follows_the_job_that_runs():
+    calls = []
+    for value in range(3):
+        calls.append(reporting.enqueue("a", value))
+        assert len(enqueued()) == 1
+    calls[0].refresh()
+    assert (calls[0].status, calls[0].errors) == ("READY", [])
+    subject = Subject(jobs=(int(calls[0].id),))
+    assert read_states([subject])[subject].status == "READY"
+    run_enqueued(include_delayed=True)
+    for call in calls:
+        call.refresh()
+        for result in (call, reporting.get_result(call.id), wait_for_result(call.id, 0)):
+            assert (result.id, result.status, result.return_value, result.errors) == (call.id, "SUCCESSFUL", 2, [])
+        assert get_progress(call).done == get_progress(call.id).done == 2
+
+
+@pytest.mark.parametrize("is_swept", [True, False])
+@pytest.mark.parametrize("which", [0, 1, 2])
+@pytest.mark.parametrize("way", [cancel, lambda call: cancel(call.id), lambda call: not pgbus("cancel", call.id).code])
+def test_cancelling_any_call_cancels_all_as_one_job(way, which, is_swept):
+    calls = [reporting.enqueue("a", value) for value in range(3)]
+    other = reporting.enqueue("b", 7)
+    if is_swept:
+        enqueued()
+    assert way(calls[which])
+    assert [reporting.get_result(call.id).status for call in calls] == ["FAILED"] * 3
+    assert [(job.task.name, job.args) for job in enqueued()] == [("reporting", other.args), ("afterwards", ["a", 2])]
+    assert not cancel(calls[which])
+
+
+def test_cancelling_a_merged_call_stops_the_run():
+    first, last = (reindex.enqueue("a", value) for value in (1, 2))
+    move(first)
+    (running,) = pick_up([claim_one()]).taken
+    later = reindex.enqueue("a", 3)
+    assert cancel(first)
+    assert (str(running.id), Message.objects.get().discard_requested) == (last.id, True)
+    assert state(int(later.id)) == "delayed"
+
+
+def test_a_job_without_the_rule_runs_once_beside_later_calls():
+    """The previous release merges its calls into such a row."""
+    DelayedFactory(
+        task=reindex.module_path, payload='{"args":["a",1],"kwargs":{}}', reason="debounced", debounce_key="k"
+    )
+    reindex.enqueue("a", 2)
+    assert sorted(values()) == [1, 2]
+
+
+def test_a_worker_without_the_feature_runs_no_call():
+    for value in range(3):
+        move(reindex.enqueue("a", value))
+    assert claim(worker=uuid4()) == []
+    ((_queue, key),) = supported_keys()
+    promote_supported(key, limit=1)
+    assert values() == [2]
 
 
 def test_keys_and_tasks_are_independent():
@@ -74,37 +166,16 @@ def test_keys_and_tasks_are_independent():
     assert values() == [1, 2, 3]
 
 
-@pytest.mark.parametrize("stage", ["ready", "running", "retrying", "snoozed", "run now", "discarded", "cancelled"])
-def test_a_call_after_the_wait_makes_a_new_job(stage):
-    first = reindex.enqueue("a", 1)
-    if stage == "run now":
-        lifecycle.run_now([int(first.id)])
-    elif stage == "discarded":
-        lifecycle.discard([int(first.id)])
-    elif stage == "cancelled":
-        assert cancel(first)
-    else:
-        move(first)
-    if stage == "running":
-        claim_one()
-    elif stage == "retrying":
-        fail(claim_one(), delay=60)
-    elif stage == "snoozed":
-        snooze(claim_one())
-    second = reindex.enqueue("a", 2)
-    assert second.id != first.id
-    assert reindex.get_result(first.id).args == ["a", 1]
-    assert reindex.enqueue("a", 3).id == second.id
-
-
-def test_the_last_call_sets_the_priority():
-    reindex.enqueue("a")
-    reindex.using(priority=7).enqueue("a")
-    assert Delayed.objects.get().priority == 7
+def test_the_last_call_sets_the_priority_and_the_queue():
+    move(reindex.enqueue("a", 1))
+    reindex.using(priority=-7, queue_name="mail").enqueue("a", 2)
+    assert run_enqueued("default") == []
+    (ran,) = run_enqueued("mail")
+    assert (ran.return_value, ran.task.priority) == (2, -7)
 
 
 def test_enqueue_many_merges_rows_in_one_statement_and_announces_only_new_jobs(django_assert_num_queries):
-    waiting = reindex.enqueue("a", 0)
+    reindex.enqueue("a", 0)
     announced = []
 
     def receiver(task_result, **kwargs):
@@ -116,7 +187,7 @@ def test_enqueue_many_merges_rows_in_one_statement_and_announces_only_new_jobs(d
             b1, a, b2 = enqueue_many(reindex, [(["b", 1], {}), (["a", 2], {}), (["b", 3], {})])
     finally:
         task_enqueued.disconnect(receiver)
-    assert (a.id, b1.id, b1.args, announced) == (waiting.id, b2.id, ["b", 3], [b2.id])
+    assert (a.args, b1.id, b1.args, announced) == (["a", 2], b2.id, ["b", 3], [b2.id])
     assert enqueue_many(reindex, []) == []
     assert sorted(values()) == [2, 3]
 
@@ -131,8 +202,8 @@ def test_batch_members_and_scheduled_jobs_are_not_debounced():
     assert values() == [1, 2, 3, 0]
 
 
-@pytest.mark.parametrize("declared", [limited, exclusive])
-def test_a_limit_keeps_the_second_job_waiting_for_the_first(declared):
+@pytest.mark.parametrize("declared", [reindex, limited, exclusive])
+def test_the_second_job_waits_for_the_first(declared):
     def start():
         """Claim a job, twice if it must first get a slot."""
         delivery = claim_one()
@@ -163,6 +234,7 @@ def test_expiry_counts_from_the_postponed_due_time():
     for value in range(4):
         let_pass(390)
         reindex.using(expires=30, max_attempts=2).enqueue("a", {"options": {"due_in": value}})
+        assert len(enqueued()) == 1
         job = Delayed.objects.get()
         options = options_in(job.payload)
         assert options.deadline(job.enqueued_at) == pytest.approx(job.due_at.timestamp() + 30, abs=0.001, rel=0)
@@ -179,7 +251,7 @@ def test_typed_arguments_are_replaced_with_their_types():
 def test_the_key_is_stored_only_as_a_hash():
     secret.enqueue("hunter2-hunter2")
     job = Delayed.objects.get()
-    assert "hunter2" not in f"{job.debounce_key} {job.constraints}"
+    assert "hunter2" not in job.constraints
 
 
 def test_bad_calls_are_rejected_before_any_sql(django_assert_num_queries):

@@ -134,7 +134,7 @@ def test_the_slow_scan_finds_a_key_whose_wake_time_is_wrong(process):
 
 
 def test_an_override_that_left_no_other_trace_is_found_before_the_slow_scan_reaches_it(process, monkeypatch):
-    monkeypatch.setattr(tokens, "wake_now", lambda keys: None)  # as in 0.3.0
+    monkeypatch.setattr(tokens, "wake_now", lambda keys: None)
     let_pass(10)
     set_rate_limit(LAST, 1000, per=1)
     execute("SELECT pg_stat_force_next_flush()")

@@ -10,10 +10,11 @@ from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import BatchError, JobNotUnique
 from django_pgbus.jobs import constraints, operations
-from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
+from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.tasks import late_binding, redriving
 from django_pgbus.tasks.middleware import TenantAware
+from django_pgbus.testing import enqueued
 from tests.brokers import inbox_tasks as tasks
 from tests.support import queueing
 from tests.support.transports import MEMORY_TRANSPORT
@@ -57,11 +58,11 @@ def test_a_remote_job_holds_the_uniqueness_key_of_its_tenant(select, receiver):
 
 def test_a_remote_job_is_debounced_within_its_tenant(select):
     receive_twice_per_tenant(tasks.debounced, "a", 1)
-    received = {str(id) for id in Delayed.objects.values_list("id", flat=True)}
+    latest = []
     for name in TENANTS:
         select(name)
-        received.remove(tasks.debounced.enqueue("a", 2).id)
-    assert not received
+        latest.append(tasks.debounced.enqueue("a", 2).id)
+    assert [job.id for job in enqueued()] == latest
 
 
 def test_remote_jobs_of_all_tenants_share_a_concurrency_limit():

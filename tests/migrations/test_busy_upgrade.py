@@ -1,4 +1,4 @@
-"""Migrate forwards and backwards while workers of the last release with an older schema are busy."""
+"""Upgrade and roll back under load, with real workers of the previous release beside those of this checkout."""
 
 import json
 import os
@@ -6,24 +6,32 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
-from tests.compatibility.database import RELEASES, ROOT, connect, dump_of
+from django_pgbus import __version__
+from tests.compatibility.database import ROOT, connect
 from tests.migrations.ours import OURS
 from tests.processes.support.harness import until
+from tests.support.previous_release import PREVIOUS
 from tests.support.previous_release import database as database
 from tests.support.previous_release import released as released
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
 
 HERE = Path(__file__).resolve().parent
-OLDER = [release for release in RELEASES if OURS[-1].name not in dump_of(release).read_text(encoding="utf-8")][-1]
-GROUPS = ("plain", "transactional")
-STRIDES = {"plain": 1, "transactional": 1, "job": 10, "event": 10}
-MAX_BACKLOG = 100  # A slow machine must still catch up at the end.
+JOB_KINDS = ("plain", "unique", "limited", "ordered", "event")
+KINDS = (*JOB_KINDS, "entry", "transactional entry")
+KEYS = 3
+MAX_BACKLOG = 10  # entries. A slow machine must still catch up.
+CALLS = "CREATE TABLE calls (kind text, number int, version text, began timestamptz, ended timestamptz)"
+MOST_AT_ONCE = """
+    SELECT max((SELECT count(*) FROM calls WHERE kind = later.kind AND began <= later.began AND later.began < ended))
+    FROM calls AS later
+    WHERE kind = %s
+"""
 LAST_APPLIED = "SELECT max(name) FROM django_migrations WHERE app = 'pgbus'"
 # A migration that holds one table while it waits for another blocks the workers, even if a later try succeeds.
 LOCKED_TOGETHER = """
@@ -54,36 +62,38 @@ def command(database, source, *arguments):
 
 
 @contextmanager
-def appending(database):
-    """Append consecutive numbers during the block, and yield the growing list of them."""
+def appending(database, *queues):
+    """Append consecutive numbers during the block. Their jobs and events go to each of the queues in turn."""
 
     def append():
         with connect(database) as connection:
-            while not stop.wait(0.005):
-                [handled] = connection.execute("SELECT count(*) FROM calls WHERE kind = 'transactional'").fetchone()
-                if len(numbers) - handled >= MAX_BACKLOG:
-                    continue
-                connection.execute("SELECT pgbus_append('numbers', to_json(%s::int))", [len(numbers)])
-                numbers.append(len(numbers))
+            [number] = connection.execute("SELECT count(*) FROM pgbus_stream_1").fetchone()
+            while not stop.wait(0.01):
+                [calls] = connection.execute("SELECT count(*) FROM calls").fetchone()
+                if number - calls / len(KINDS) < MAX_BACKLOG:
+                    entry = {"number": number, "key": number % KEYS, "queue": queues[number % len(queues)]}
+                    connection.execute("SELECT pgbus_append('numbers', %s::json)", [json.dumps(entry)])
+                    number += 1
 
-    numbers = []
     stop = threading.Event()
     with ThreadPoolExecutor(1) as pool:
         producer = pool.submit(append)
         try:
-            yield numbers
+            yield
         finally:
             stop.set()
             producer.result()
 
 
-@pytest.mark.parametrize("released", [OLDER], indirect=True)
-def test_migrate_finishes_beside_busy_workers_which_lose_and_repeat_nothing(database, released):
+def test_workers_of_the_previous_release_share_work_with_new_ones_and_outlast_both_migrations(database, released):
     def column(statement, *values):
         return [value for (value,) in connection.execute(statement, values)]
 
     def calls(kind):
-        return column("SELECT number FROM calls WHERE kind = %s ORDER BY id", kind)
+        return column("SELECT number FROM calls WHERE kind = %s ORDER BY began", kind)
+
+    def appended():
+        return column("SELECT (payload ->> 'number')::int FROM pgbus_stream_1 ORDER BY position")
 
     def has_ended(process):
         assert column(LOCKED_TOGETHER) == []
@@ -92,32 +102,57 @@ def test_migrate_finishes_beside_busy_workers_which_lose_and_repeat_nothing(data
     def migrate(target):
         with command(database, ROOT, "migrate", "pgbus", target) as process:
             until(lambda: has_ended(process), 100)
+        assert column(LAST_APPLIED) == [target]
 
-    def wait_for_more_calls():
-        before = {kind: len(calls(kind)) for kind in STRIDES}
-        until(lambda: all(len(calls(kind)) > before[kind] for kind in STRIDES), 60)
+    def wait_for_more_calls(version, kinds=KINDS):
+        [now] = column("SELECT clock_timestamp()")
+        busy = "SELECT kind FROM calls WHERE version = %s AND began > %s GROUP BY kind HAVING count(*) >= 10"
+        until(lambda: set(column(busy, version, now)) >= set(kinds), 60)
+
+    def catch_up():
+        until(lambda: all(set(calls(kind)) == set(appended()) for kind in KINDS), 100)
+
+    def worker(source, *options):
+        return command(database, source, "runworker", *options)
 
     with connect(database) as connection:
-        connection.execute("CREATE TABLE calls (kind text, number int, id serial)")
+        connection.execute(CALLS)
         with command(database, released, "migrate") as process:
             process.wait(100)
         [old_schema] = column(LAST_APPLIED)
-        assert old_schema < OURS[-1].name
-        with command(database, released, "runworker", "--processes=3"):
-            until(lambda: column("SELECT count(*) FROM pgbus_workers") == [3], 60)
-            with appending(database) as numbers:
-                wait_for_more_calls()
-                for target in (OURS[-1].name, old_schema):
-                    migrate(target)
-                    assert column(LAST_APPLIED) == [target]
-                    wait_for_more_calls()
-            until(lambda: all(set(calls(kind)) == set(numbers[::stride]) for kind, stride in STRIDES.items()), 100)
 
-        for kind, stride in STRIDES.items():
-            assert sorted(calls(kind)) == numbers[::stride], kind
-        for group in GROUPS:
-            assert sorted(calls(group), key=key_of) == sorted(numbers, key=key_of), group
+        with worker(released, "--queues=old,@old: 4"), ExitStack() as old_consumer:
+            old_consumer.enter_context(worker(released, "--streams=*"))
+            with appending(database, "old"):
+                wait_for_more_calls(PREVIOUS)
+                migrate(OURS[-1].name)
+                wait_for_more_calls(PREVIOUS)
+
+            # Each release serves one of the two queues, so slots, keys and turns must change sides.
+            with worker(ROOT, "--queues=new,@new: 4", "--streams=*"):
+                with appending(database, "old", "new"):
+                    wait_for_more_calls(__version__, JOB_KINDS)
+                    old_consumer.close()  # The new worker takes over the groups, and enqueues for the old one.
+                    wait_for_more_calls(__version__)
+                    wait_for_more_calls(PREVIOUS, JOB_KINDS)
+                catch_up()
+
+            with worker(released, "--streams=*"):
+                with appending(database, "old"):
+                    wait_for_more_calls(PREVIOUS)
+                    migrate(old_schema)
+                    wait_for_more_calls(PREVIOUS)
+                catch_up()
+
+        for kind in KINDS:
+            assert sorted(calls(kind)) == appended(), kind
+        for kind in ("ordered", "entry", "transactional entry"):
+            assert sorted(calls(kind), key=key_of) == sorted(appended(), key=key_of), kind
+        assert column(MOST_AT_ONCE, "unique") == [1]
+        assert column(MOST_AT_ONCE, "limited") <= [2]
+        assert column("SELECT DISTINCT attempts FROM pgbus_archive") == [1]
+        assert column("SELECT key FROM pgbus_semaphore_slots UNION ALL SELECT key FROM pgbus_uniqueness_keys") == []
 
 
 def key_of(number):
-    return number % 50
+    return number % KEYS

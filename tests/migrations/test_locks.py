@@ -169,7 +169,7 @@ def test_migrations_lock_one_table_at_a_time(scratch):
         steps.append((migration, state))
         state = run(migration, state, backwards=False)
     for migration, state in reversed(steps):
-        if migration.name > "0037":  # The rollback guard of 0036 holds one table while others are changed.
+        if migration.name > "0031":  # The reverse of an earlier one may drop several tables together.
             run(migration, state, backwards=True)
     assert together == {}
 
@@ -196,8 +196,7 @@ def test_a_migration_can_be_repeated_after_an_interruption_at_each_commit(scratc
         if migration.atomic:
             continue
         for commits in range(1, len(migration.operations) + 1):
-            if not migration.rollback_guards:  # Otherwise the rollback is one transaction.
-                interrupted(migration, state, commits, backwards=True)
+            interrupted(migration, state, commits, backwards=True)
             migrate_one(migration, state, backwards=True)
             assert execute(SCHEMA) == before, (migration.name, commits)
             interrupted(migration, state, commits, backwards=False)

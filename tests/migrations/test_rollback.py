@@ -1,88 +1,39 @@
-"""A rollback converts or refuses the work that older code would strand, lose or run wrongly."""
+"""A rollback below the oldest supported schema is refused while any work is stored."""
 
 from __future__ import annotations
 
 from datetime import timedelta
-from decimal import Decimal
 
 import pytest
 from django.core.management import CommandError, call_command
-from django.db import connection
 from django.db.migrations.recorder import MigrationRecorder
 
-from django_pgbus import (
-    Batch,
-    GiveUp,
-    Stream,
-    cancel,
-    debounce,
-    limits_rate,
-    pause_queue,
-    relay,
-    remote,
-    schedule,
-    set_concurrency_limit,
-    set_rate_limit,
-    task,
-    workflows,
-)
-from django_pgbus.brokers.remote import STREAM, declare
-from django_pgbus.models import ReceivedMessage
+from django_pgbus import GiveUp, task
 from django_pgbus.streams import logs
-from django_pgbus.testing import consume_stream, run_enqueued
-from tests.admin.workflow_jobs import races
+from django_pgbus.testing import run_enqueued
 from tests.jobs import noop
+from tests.limits import newest
 from tests.migrations.ours import OURS
+from tests.support.queueing import fail
 from tests.support.ranges import a_stream, empty_registries
-from tests.support.requirements import requiring
 from tests.support.sessions import execute
-from tests.support.transports import MEMORY_TRANSPORT
 
 pytestmark = pytest.mark.django_db
 
-
-@limits_rate(to=1, per=3600)
-@task
-def paced():
-    pass
-
-
-@debounce(wait=60)
-@task
-def merged():
-    pass
+COLUMNS = "queue, priority, task, backend, payload"
+JOB = "'default', 0, 'tests.jobs.noop', 'default', '{}'"
 
 
 @task
-def sleeps():
-    workflows.sleep("rest", 3600)
-
-
-@task
-def gives_up(amount):
+def gives_up():
     raise GiveUp
 
 
 @pytest.fixture(autouse=True)
-def _project(settings):
-    settings.PGBUS = {
-        "ORIGIN": "shop",
-        "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
-        "REMOTES": {"billing": {"DATABASES": ["billing"]}},
-    }
+def _project():
     with empty_registries():
         yield
     logs.forget()
-
-
-def refusing():
-    """Return the numbers of the migrations since the first release that would refuse to be reversed."""
-    with connection.cursor() as cursor:
-        return {
-            migration.name[:4]
-            for migration in OURS[10:]
-            if any(guard.objection(cursor, lock=True) for guard in migration.rollback_guards)
-        }
 
 
 def migrate(target, **options):
@@ -94,117 +45,72 @@ def applied():
     return MigrationRecorder.Migration.objects.filter(app="pgbus").count()
 
 
-def sleeping_workflow():
-    sleeps.enqueue()
-    run_enqueued()
-
-
-def typed_dead_letter():
-    gives_up.enqueue(Decimal(10))
+def dead_letter():
+    gives_up.enqueue()
     run_enqueued(raise_failures=False)
 
 
-def callback_with_options():
-    with Batch(on_success=noop.using(max_attempts=1)):
-        noop.enqueue()
-
-
-def remote_job():
-    declare()
-    Stream(STREAM).ensure()
-    remote(noop, to="billing").enqueue()
+def parked_job():
+    execute(
+        f"INSERT INTO pgbus_blocked_executions (id, waits_for, key, enqueued_at, {COLUMNS}) VALUES (1, 'key', 'k', now(), {JOB})"
+    )
 
 
 @pytest.mark.parametrize(
-    ("number", "work"),
+    ("table", "work"),
     [
-        ("0012", lambda: schedule("nightly", noop, "0 3 * * *")),
-        ("0015", lambda: pause_queue("default", until=timedelta(hours=1))),
-        ("0016", lambda: noop.enqueue(Decimal(10))),
-        ("0016", lambda: noop.using(expires=60, run_after=timedelta(hours=1)).enqueue()),
-        ("0016", typed_dead_letter),
-        ("0016", callback_with_options),
-        ("0018", lambda: (paced.enqueue(), paced.enqueue())),
-        ("0020", lambda: workflows.chain(noop, noop).enqueue()),
-        ("0020", sleeping_workflow),
-        ("0020", lambda: workflows.send("paid")),
-        ("0023", remote_job),
-        ("0023", lambda: ReceivedMessage.objects.create(inbox="orders", message_id="1")),
-        ("0024", lambda: requiring("teleport")),
+        ("pgbus_messages", noop.enqueue),
+        ("pgbus_delayed", lambda: noop.using(run_after=timedelta(hours=1)).enqueue()),
+        ("pgbus_blocked_executions", parked_job),
+        ("pgbus_dead_letters", dead_letter),
+        (r"pgbus_stream_\d+", lambda: a_stream(entries=1)),
     ],
 )
-def test_work_that_needs_a_migration_keeps_it(number, work):
+def test_stored_work_refuses_a_rollback_below_0051_before_anything_is_reversed(table, work):
     work()
-    assert refusing() == {number}
-
-
-@task(on_failure=noop)
-def followed():
-    pass
-
-
-def test_a_job_with_on_failure_keeps_its_migration():
-    followed.enqueue()
-    assert refusing() == {"0024", "0043"}
-
-
-@task
-def compensated():
-    workflows.on_cancel("undo", noop)
-    workflows.sleep("wait", 600)
-
-
-def test_a_registered_compensation_keeps_its_migration():
-    compensated.enqueue()
-    run_enqueued()
-    assert refusing() == {"0020", "0026"}
-
-
-def test_concurrent_waits_keep_their_migration_until_the_job_ends():
-    result = races.enqueue()
-    run_enqueued()
-    assert refusing() == {"0020", "0027"}
-    cancel(result)
-    assert refusing() == set()
-
-
-def test_plain_and_finished_work_keeps_no_migration():
-    noop.enqueue(Decimal(10))
-    workflows.chain(noop, noop).enqueue()
-    run_enqueued()
-    noop.enqueue({"types": 1, "chain": "\\u"}, options={}, context="rate")
-    execute("UPDATE pgbus_messages SET payload = replace(payload::text, 'rate', %s)::json", ["\\u0000"])
-    pause_queue("default")
-    assert refusing() == set()
-
-
-def test_a_relay_keeps_its_migration_until_it_has_sent_everything():
-    relay(a_stream(entries=2), to="billing")
-    consume_stream("ledger")
-    assert refusing() == set()
-    Stream("ledger").append({})
-    assert refusing() == {"0023"}
-
-
-def test_a_refused_rollback_reverses_nothing_and_gives_every_reason():
-    job = paced.enqueue()
-    schedule("nightly", noop, "0 3 * * *")
-    with pytest.raises(CommandError, match=rf"(?s)0018.*\b{job.id}\b.*0012.*nightly"):
-        migrate("0010")
+    with pytest.raises(CommandError, match=rf"in {table}\."):
+        migrate("0050")
     assert applied() == len(OURS)
 
 
-def test_a_rollback_keeps_plain_jobs_and_converts_debounced_ones():
-    plain, debounced = noop.enqueue(), merged.enqueue()
-    due = execute("SELECT due_at FROM pgbus_delayed")[0][0]
+def test_a_rollback_to_0051_keeps_the_work():
+    job = noop.enqueue()
+    a_stream(entries=1)
+    migrate("0051")
+    assert applied() == 51
+    assert execute("SELECT id::text FROM pgbus_messages") == [(job.id,)]
+
+
+@pytest.mark.parametrize(("task", "features"), [(newest.debounced_in_a_slot, None), (newest.debounced, ["on-failure"])])
+def test_a_rollback_leaves_no_debounced_job_that_the_previous_release_cannot_run(task, features):
+    fail(newest.start(task), delay=60)
+    newest.call(task)
+    newest.claim_and_pick_up()
+    migrate("0051")
+    [(waits_for, parked)] = execute("SELECT waits_for, constraints FROM pgbus_blocked_executions")
+    [(delayed,)] = execute("SELECT constraints FROM pgbus_delayed")
+    assert waits_for == "key"
+    assert [stored[0] if isinstance(stored, list) else None for stored in (parked, delayed)] == [features] * 2
+
+
+def test_finished_jobs_and_empty_streams_refuse_nothing():
+    noop.enqueue()
+    run_enqueued()
+    a_stream()
     migrate("0010")
     assert applied() == 10
-    assert execute("SELECT id::text FROM pgbus_messages") == [(plain.id,)]
-    assert execute("SELECT id::text, reason, due_at FROM pgbus_delayed") == [(debounced.id, "scheduled", due)]
+
+
+def test_a_schema_that_is_already_below_0051_is_guarded_too():
+    migrate("0003")
+    execute(f"INSERT INTO pgbus_messages ({COLUMNS}) VALUES ({JOB})")
+    with pytest.raises(CommandError, match="pgbus_messages"):
+        migrate("0002")
+    assert applied() == 3
 
 
 def test_fake_migrations_check_nothing():
-    paced.enqueue()
+    noop.enqueue()
     migrate("0010", fake=True)
     assert applied() == 10
     execute("DROP TABLE pgbus_workflow_messages")
@@ -213,15 +119,7 @@ def test_fake_migrations_check_nothing():
 
 
 def test_migrating_to_zero_removes_everything():
-    paced.enqueue()
+    noop.enqueue()
     a_stream(entries=1)
     migrate("zero")
     assert execute("SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename ~ '^pgbus_'") == []
-
-
-@pytest.mark.parametrize("set_limit", [set_concurrency_limit, set_rate_limit])
-def test_a_paused_key_keeps_its_migration(set_limit):
-    set_limit("k", 0)
-    assert refusing() == {"0030"}
-    set_limit("k", None)
-    assert refusing() == set()

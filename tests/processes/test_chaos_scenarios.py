@@ -32,6 +32,7 @@ def test_limits_events_and_streams_survive_a_kill_every_second():
     assert result["workload"]["events"]["published"] > 0
     assert result["workload"]["streams"]["sent"] > 30 * 20
     assert result["workload"]["streams"]["alone"] > 0
+    assert result["workload"]["streams"]["dead"] > 0
 
 
 def test_limits_hold_and_are_used_on_busy_workers():

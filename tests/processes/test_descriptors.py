@@ -49,11 +49,11 @@ def test_a_child_that_has_leaked_its_descriptors_is_replaced(start):
 
 
 @pytest.mark.parametrize("pool", ["thread", "process"])
-def test_a_job_that_opens_too_many_files_runs_once(start, pool):
+def test_a_job_that_opens_too_many_files_is_excused_once(start, pool):
     hoards.enqueue()
     start(f"--pool={pool}", "--threads=1")
     until(lambda: execute("SELECT FROM pgbus_dead_letters"))
-    assert execute("SELECT delivery, attempts FROM pgbus_dead_letters") == [(1, 1)]
+    assert execute("SELECT delivery, attempts FROM pgbus_dead_letters") == [(2, 1)]
 
 
 def test_a_stream_handler_that_opens_too_many_files_uses_its_attempt(start):

@@ -48,10 +48,14 @@ def test_each_kind_of_work_with_a_key_succeeds_once(runworker, ending):
 
 
 @pytest.mark.parametrize("cause", ["four leases", "timeout", "shutdown"])
-def test_each_kind_of_work_that_fails_beside_a_reader_keeps_its_error_and_ends_its_process(runworker, cause):
+def test_each_kind_of_work_that_fails_beside_a_hung_call_keeps_its_error_and_ends_its_process(runworker, cause):
     worker_options = {
         "four leases": {"settings": OVERDUE, "pgbus": SHORT_LEASE},
-        "timeout": {"settings": {**OVERDUE, "OVERDUE_TIMEOUT": 3}, "hard_margin": 5},
+        "timeout": {
+            "settings": {**OVERDUE, "OVERDUE_TIMEOUT": 3},
+            "hard_margin": 5,
+            "pgbus": {"VISIBILITY_TIMEOUT": 6},
+        },
         "shutdown": {"settings": OVERDUE},
     }
     stream = Stream("overdue")
@@ -79,6 +83,25 @@ def test_each_kind_of_work_that_fails_beside_a_reader_keeps_its_error_and_ends_i
     )
     assert all("LookupError" in error and "TaskTimeout" not in error for (error,) in errors)
     assert [runs(name) for name in names] == [1] * len(names)
+
+
+@pytest.mark.parametrize("timeout", [None, 1])
+def test_each_kind_of_work_that_fails_beside_a_live_reader_keeps_its_process(runworker, timeout):
+    stream = Stream("overdue")
+    stream.ensure()
+    settings = {**OVERDUE, "OVERDUE_READ_SECONDS": 0.05, "OVERDUE_TIMEOUT": timeout}
+    options = ("--threads=2", "--queues=*, @*", "--streams=overdue")
+    worker = runworker(*options, settings=settings, pgbus=SHORT_LEASE, hard_margin=3)
+    (first,) = worker.ready()
+    until(lambda: execute("SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", "%.overdue.%"))
+
+    stream.append({})
+    publish("overdue", {})
+    overdue.coroutine.enqueue()
+    overdue.decorated.enqueue()
+    until(lambda: count("pgbus_dead_letters") + count("pgbus_stream_exceptions") == len(NAMES))
+    assert execute("SELECT pid, state FROM pgbus_workers") == [(first, "running")]
+    assert [runs(name) for name in NAMES] == [1] * len(NAMES)
 
 
 def test_a_failed_job_keeps_its_error_although_its_task_blocks_the_shared_thread(runworker):
@@ -114,7 +137,9 @@ def test_a_burst_fails_if_a_job_stores_its_error_just_before_the_exit(runworker)
 
 
 def test_the_reader_of_a_failed_job_with_a_timeout_interrupts_no_other_job(runworker, holding):
-    worker = runworker("--grace=0", settings={**OVERDUE, "OVERDUE_TIMEOUT": 3}, hard_margin=2)
+    worker = runworker(
+        "--grace=0", settings={**OVERDUE, "OVERDUE_TIMEOUT": 3}, pgbus={"VISIBILITY_TIMEOUT": 5}, hard_margin=2
+    )
     (first,) = worker.ready()
     with holding("long"):
         long_job = plain.holds_alone.enqueue("long", 0)

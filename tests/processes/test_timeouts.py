@@ -7,7 +7,8 @@ import re
 import pytest
 
 from django_pgbus import JobCancelled, TaskTimeout, cancel
-from tests.processes.support import tasks
+from django_pgbus.models import StoredStep
+from tests.processes.support import catching_tasks, tasks
 from tests.processes.support.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
 from tests.processes.support.workers import reported
 
@@ -104,3 +105,14 @@ def test_a_retry_after_the_hard_limit_waits_as_after_any_failure(runworker):
     until(lambda: is_archived(job.id))
     assert archived(job.id)["attempts"] == 2
     assert worker.stop() == 0
+
+
+def test_a_job_that_catches_its_timeout_and_returns_fails(runworker):
+    runworker("--threads=8")
+    jobs = {task.name: task.enqueue() for task in catching_tasks.ALL}
+    for job in jobs.values():
+        until(lambda job=job: is_dead(job.id) or is_archived(job.id))
+        job.refresh()
+    errors = {name: [error.exception_class for error in job.errors] for name, job in jobs.items()}
+    assert errors == {name: [TaskTimeout] for name in jobs}
+    assert not StoredStep.objects.exists()

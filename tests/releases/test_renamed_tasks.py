@@ -18,7 +18,7 @@ from django_pgbus import (
 )
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import constraints
-from django_pgbus.models import Delayed, LimitOverride, Release, Schedule, UniquenessKey
+from django_pgbus.models import LimitOverride, Release, Schedule, UniquenessKey
 from django_pgbus.releases import first_names, known, own
 from django_pgbus.schedules import doctor
 from django_pgbus.schedules.deploys import CodeVersion
@@ -26,6 +26,7 @@ from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.registry import task_modules
+from django_pgbus.testing import enqueued
 from tests.schedules.support import empty_registry  # noqa: F401
 from tests.support import stored
 from tests.support.sessions import execute
@@ -116,8 +117,9 @@ def test_call_under_the_new_name_is_merged_into_the_waiting_job(monkeypatch):
     monkeypatch.delitem(task_modules, index.module_path)
     stored.migrate("second", task=stored.declared(reindex.module_path, first_name=index.module_path))
     first_names.load()
-    assert reindex.enqueue(7).id == waiting.id
-    assert Delayed.objects.get().task == reindex.module_path
+    last = reindex.enqueue(7)
+    assert [job.id for job in enqueued()] == [last.id]
+    assert reindex.get_result(waiting.id).task.module_path == reindex.module_path
 
 
 def test_name_that_another_task_has_taken_is_not_shared():

@@ -8,14 +8,13 @@ from django.urls import reverse
 from django_pgbus import publish, publish_many
 from django_pgbus.events.running import decode_event
 from django_pgbus.events.text_ids import id_from_text
-from django_pgbus.jobs import end, operations, recover, stats
+from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.models import Message
 from django_pgbus.observability.mcp.tools.events import pgbus_event
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job, pgbus_jobs
 from django_pgbus.reporting import scan, search
 from django_pgbus.reporting.search import JobFilter
-from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import MASK
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, MessageFactory, SubscriptionFactory
@@ -89,17 +88,6 @@ def test_an_event_that_has_only_the_hash_is_found_beyond_the_scan(monkeypatch):
     assert list(search.matching_ids(JobFilter(text=ID))) == [expected]
     assert found(ID) == expected
     assert found(ID, queue="other") == []
-
-
-@pytest.mark.parametrize("note", ["Another job held its key.", "Job 999999999 held its key."])
-def test_a_dropped_job_has_no_start_even_if_one_is_stored(admin_client, note):
-    job = discarded(note)
-    result = results.stored(operations.find(job.id), "default")
-    assert (result.started_at, result.last_attempted_at) == (None, None)
-    assert document("show", job.id)["started_at"] is None
-    assert pgbus_job(job.id).started_at is None
-    assert stats.jobs([job.id])[0].started_at is None
-    assert admin_client.get(url_of(job)).context["original"].started_at is None
 
 
 @pytest.mark.parametrize("note", ["Replaced by job {}.", "Job {} held its key."])

@@ -88,7 +88,8 @@ def tables(db):
                 headers text DEFAULT '{}', clocked_id int, expire_seconds int);
             INSERT INTO django_celery_beat_intervalschedule VALUES (1, 5, 'minutes'), (2, 500, 'microseconds');
             INSERT INTO django_celery_beat_crontabschedule VALUES
-                (1, '30', '2', 'fri-mon', '*', '*', 'Asia/Tokyo'), (2, '0', '0', '5', '13', '*', 'UTC');
+                (1, '30', '2', 'fri-mon', '*', '*', 'Asia/Tokyo'), (2, '0', '0', '5', '13', '*', 'UTC'),
+                (3, '0', '0', '*', '30', '2', 'UTC'), (4, '0', '0', '1', '8-14', '*', 'UTC');
         """)
 
 
@@ -102,7 +103,8 @@ def tables(db):
         ("0 0 1-31 * 5", "0 0 * * 5"),
         ("0 0 13 * 0-6", "0 0 13 * *"),
         ("0 0 */2 * 5", "0 0 */2 * 5"),
-        ("0 0 8-14 * mon,thu", "0 0 * * 1#2,4#2"),
+        ("0 0 8-14 * mon,thu", "0 0 8-14 * +1,4"),
+        ("0 0 13 * 5", "0 0 13 * +5"),
     ],
 )
 def test_a_crontab_keeps_its_days(celery, cron):
@@ -120,9 +122,7 @@ def test_a_crontab_keeps_its_days(celery, cron):
     assert {day.date() for day in days if timing.next_slot(day - timedelta(seconds=1)).date() == day.date()} == expected
 
 
-@pytest.mark.parametrize(
-    "celery", ["0 0 13 * 5", "60 * * * *", "* * * * 7", "*/0 * * * *", "5/2 * * * *", "1, * * * *"]
-)
+@pytest.mark.parametrize("celery", ["60 * * * *", "* * * * 7", "*/0 * * * *", "5/2 * * * *", "1, * * * *"])
 def test_a_crontab_without_an_equivalent_is_refused(celery):
     with pytest.raises(UntranslatableError):
         entries.to_cron(fields(celery))
@@ -150,7 +150,7 @@ def test_rows_are_imported_only_with_apply(tables):
         {"one_off": True},
         {"interval_id": None, "clocked_id": 1},
         {"interval_id": None, "solar_id": 1},
-        {"interval_id": None, "crontab_id": 2},
+        {"interval_id": None, "crontab_id": 3},
         {"interval_id": 2},
         {"expires": PAST},
         {"expires": FUTURE},
@@ -169,6 +169,21 @@ def test_an_untranslatable_row_is_listed_and_stops_no_other(tables, row):
     periodic("good")
     assert "Cannot import 'bad'" in run("--apply")
     assert [row.name for row in Schedule.objects.all()] == ["good"]
+
+
+def test_a_crontab_with_a_day_and_a_weekday_is_imported(tables):
+    periodic(interval_id=None, crontab_id=2)
+    run("--apply")
+    row = Schedule.objects.get()
+    assert (row.cron, row.next_slot.day, row.next_slot.isoweekday()) == ("0 0 13 * +5", 13, 5)
+
+
+def test_a_second_import_keeps_an_expression_with_the_same_days(tables):
+    periodic(interval_id=None, crontab_id=4)
+    run("--apply")
+    Schedule.objects.update(cron="0 0 * * 1#2")
+    run("--apply")
+    assert Schedule.objects.get().cron == "0 0 * * 1#2"
 
 
 def test_a_second_import_keeps_pauses_and_policies(tables):

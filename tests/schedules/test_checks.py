@@ -1,7 +1,7 @@
 """The system checks of schedules."""
 
 import pytest
-from django.core.checks import WARNING
+from django.core.checks import ERROR, WARNING
 
 from django_pgbus import checks, recurring
 from django_pgbus.compat import Task
@@ -23,9 +23,9 @@ def empty_registry():
         yield
 
 
-def warnings():
-    found = [message for message in checks.check_project() if message.id in {"pgbus.W012", "pgbus.W013", "pgbus.W014"}]
-    assert all(message.level == WARNING for message in found)
+def reported():
+    found = [message for message in checks.check_project() if message.id in {"pgbus.E026", "pgbus.E027", "pgbus.W014"}]
+    assert all(message.level == (WARNING if message.id == "pgbus.W014" else ERROR) for message in found)
     return [message.id for message in found]
 
 
@@ -35,29 +35,29 @@ def warnings():
         ("django_pgbus.PgbusBackend", []),
         (f"{TASKS_API}.backends.immediate.ImmediateBackend", []),
         (f"{TASKS_API}.backends.dummy.DummyBackend", []),
-        (f"{__name__}.OtherBackend", ["pgbus.W012"]),
-        ("no.such.Backend", ["pgbus.W012"]),
+        (f"{__name__}.OtherBackend", ["pgbus.E026"]),
+        ("no.such.Backend", ["pgbus.E026"]),
     ],
 )
 def test_a_recurring_task_needs_a_suitable_backend(settings, backend, expected):
     recurring(every=60)(noop)
     settings.TASKS = {"default": {"BACKEND": backend}}
-    assert warnings() == expected
+    assert reported() == expected
 
 
 def test_a_recurring_task_must_be_importable_at_its_path(monkeypatch):
     recurring(every=60)(noop)
     monkeypatch.setattr("tests.jobs.noop", noop.func)
-    assert warnings() == ["pgbus.W013"]
+    assert reported() == ["pgbus.E027"]
 
 
 @pytest.mark.parametrize("name", ["SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS"])
 def test_the_allow_lists_of_the_admin_must_name_tasks(name, settings):
     paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
     settings.PGBUS = {name: paths}
-    assert warnings() == ["pgbus.W014"] * 3
+    assert reported() == ["pgbus.W014"] * 3
 
 
 def test_the_checks_do_not_discover_schedules(monkeypatch):
     monkeypatch.setattr(registry, "autodiscover", lambda **kwargs: pytest.fail("The checks imported tasks modules."))
-    assert warnings() == []
+    assert reported() == []

@@ -48,7 +48,7 @@ def finish(*ids):
 
 
 @pytest.mark.parametrize("left", [0, 1, 2])
-@pytest.mark.parametrize("tracked", [True, False], ids=["this release", "0.2.0"])
+@pytest.mark.parametrize("tracked", [True, False], ids=["tracked", "untracked"])
 def test_run_now_hides_no_job(left, tracked):
     hourly()
     ids = [*fired(1), int(run_schedule("one").id), int(run_schedule("one").id)]
@@ -61,7 +61,7 @@ def test_run_now_hides_no_job(left, tracked):
     assert len(fired(3)) == 1
 
 
-def test_run_now_keeps_the_job_that_an_older_worker_fired():
+def test_run_now_keeps_an_untracked_job():
     hourly()
     fired(1)
     ScheduleJob.objects.all().delete()

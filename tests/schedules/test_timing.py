@@ -130,6 +130,18 @@ def test_a_weekday_range_can_end_on_sunday(written, days):
     assert {slot.isoweekday() for slot in timing.upcoming(utc("01-01"), 7)} == days
 
 
+@pytest.mark.parametrize(("weekday", "days"), [("+5", {5}), ("+FRI", {5}), ("+SAT-SUN", {6, 7})])
+def test_a_plus_sign_requires_both_the_day_and_the_weekday(weekday, days):
+    slots = parse_timing(f"0 0 13 * {weekday}", timezone="UTC").upcoming(utc("01-01"), 10)
+    assert {(slot.day, slot.isoweekday()) for slot in slots} == {(13, day) for day in days}
+
+
+@pytest.mark.parametrize("cron", ["0 0 +13 * 5", "0 0 13 * +", "0 0 13 * ++5", "0 0 13 * 1,+5", "0 0 1 * +5#3"])
+def test_a_plus_sign_that_is_misplaced_or_matches_no_date_is_refused(cron):
+    with pytest.raises(InvalidSchedule):
+        parse_timing(cron)
+
+
 @pytest.mark.parametrize("cron", ["0 6-0 * * *", "0 0 * * FRI-MON", "* 2 * 3 0L"])
 def test_descending_ranges_and_times_that_never_exist_are_refused(cron):
     with pytest.raises(InvalidSchedule):

@@ -33,12 +33,9 @@ def work(*times):
 
 
 @TIMINGS
-@pytest.mark.parametrize("old_worker", [False, True])
-def test_a_schedule_recovers_from_a_clock_that_was_ahead(timing, old_worker):
+def test_a_schedule_recovers_from_a_clock_that_was_ahead(timing):
     schedule("one", plain, timezone="UTC", **timing)
     work(at(1), at(5))
-    if old_worker:
-        Schedule.objects.update(history=None)
     work(at(1) - timedelta(seconds=1), at(1), at(1, 30), *map(at, range(2, 7)))
     assert queued_slots() == [at(1), at(5), at(2), at(3), at(4), at(6)]
 

@@ -159,8 +159,9 @@ def test_a_call_is_never_a_duplicate_of_another_tenants_call(tenants):
 
         for name in ("acme", "globex"):
             with schema_context(name):
-                for task in (tasks.debounced, tasks.unique):
-                    assert task.enqueue(1).id == async_to_sync(task.aenqueue)(1).id
+                tasks.debounced.enqueue(1)
+                async_to_sync(tasks.debounced.aenqueue)(1)
+                assert tasks.unique.enqueue(1).id == async_to_sync(tasks.unique.aenqueue)(1).id
     """)
     assert tenants.column("SELECT key FROM pgbus_semaphores") == ["gateway"]
     tenants.manage("runworker", "--burst")
@@ -168,6 +169,168 @@ def test_a_call_is_never_a_duplicate_of_another_tenants_call(tenants):
     for name in ("acme", "globex"):
         notes = tenants.column(f"SELECT text FROM {name}.notes_note ORDER BY text")
         assert notes == [f"debounced of {name.title()}", f"unique of {name.title()}"]
+
+
+def test_the_middleware_for_tenants_is_installed_once(tenants):
+    tenants.shell("""
+        from django.test import override_settings
+        from django_pgbus.tasks.middleware import has_tenants_by_default, installed
+
+        language, ours = "django_pgbus.middleware.LanguageMiddleware", "django_pgbus.contrib.tenants.TenantMiddleware"
+        subclass = "tests.site.routing.notes.middleware.OwnTenantMiddleware"
+        for listed, expected in [
+            ([language], [ours, language]),
+            ([language, ours], [language, ours]),
+            ([language, subclass], [language, subclass]),
+        ]:
+            with override_settings(PGBUS={"MIDDLEWARE": listed}):
+                assert [f"{type(one).__module__}.{type(one).__name__}" for one in installed().values()] == expected
+                assert has_tenants_by_default() == (listed != expected)
+    """)
+
+
+def test_keys_and_claims_without_a_tenant_refuse_their_duplicates_in_every_tenant(tenants):
+    tenants.shell("import django_pgbus; django_pgbus.publish('order.paid', event_id='old')")
+    tenants.manage("runworker", "--burst")
+    assert tenants.column("UPDATE pgbus_processed_events SET handler = split_part(handler, '@', 1) RETURNING 1") == [1]
+    tenants.shell("""
+        from unittest import mock
+        from django.test import override_settings
+        from django_tenants.utils import schema_context
+        from django_pgbus import Batch, enqueue_many, publish
+        from django_pgbus.exceptions import JobNotUnique
+        from tests.site.routing.notes.tasks import unique_where, where
+
+        def opens_batch(key):
+            try:
+                with Batch(key=key):
+                    where.enqueue()
+            except JobNotUnique:
+                return False
+            return True
+
+        long_key = "old" * 1000
+        with mock.patch("django_pgbus.conf._has_django_tenants", bool), override_settings(PGBUS={}):
+            with schema_context("acme"):
+                old_ids = [unique_where.enqueue(key).id for key in ("old", long_key)]
+                assert opens_batch("old batch")
+
+        new_ids = set()
+        for name in ("public", "acme", "globex"):
+            with schema_context(name):
+                assert [unique_where.enqueue(key).id for key in ("old", long_key)] == old_ids
+                new, old = enqueue_many(unique_where, [(["new"], {}), (["old"], {})])
+                assert old.id == old_ids[0]
+                new_ids.add(new.id)
+                assert [opens_batch(key) for key in ("old batch", "new batch", "new batch")] == [False, True, False]
+                for id in ("old", "new", "new"):
+                    publish("order.paid", event_id=id)
+        assert len(new_ids) == 3
+    """)
+    tenants.manage("runworker", "--burst", "--threads", "1")
+
+    assert tenants.results("unique_where") == ["public", "public", "public", "acme", "globex"]
+    outcomes = tenants.column("SELECT outcome FROM pgbus_archive WHERE topic = 'order.paid' ORDER BY id")
+    assert outcomes == ["succeeded", *["skipped", "succeeded", "skipped"] * 3]
+
+
+def test_only_a_workflow_that_was_stored_without_a_tenant_receives_from_any(tenants):
+    tenants.shell("""
+        from unittest import mock
+        from django.core.management import call_command
+        from django.test import override_settings
+        from django_tenants.utils import schema_context
+        from django_pgbus import run_schedule, schedule, workflows
+        from tests.site.routing.notes.tasks import receives
+
+        with mock.patch("django_pgbus.conf._has_django_tenants", bool), override_settings(PGBUS={}):
+            receives.enqueue("waiting")
+            call_command("runworker", "--burst", "--threads", "1")
+            receives.enqueue("later")
+            with schema_context("acme"):
+                workflows.send("stored", "stored")
+
+        receives.enqueue("public")
+        schedule("yearly", receives, "0 0 1 1 *", args=["scheduled"])
+        run_schedule("yearly")
+        with schema_context("globex"):
+            receives.enqueue("globex")
+        with schema_context("acme"):
+            receives.enqueue("stored")
+            for key in ("waiting", "later", "public", "scheduled", "globex"):
+                workflows.send(key, key)
+    """)
+    tenants.manage("runworker", "--burst", "--threads", "1")
+
+    assert tenants.results("receives") == ["waiting", "later", "stored"]
+    assert tenants.column("SELECT key FROM pgbus_workflow_waits ORDER BY key") == ["globex", "public", "scheduled"]
+
+
+def test_a_tenant_cannot_follow_the_job_of_another(tenants):
+    shown = tenants.shell("""
+        import re
+        from django.test import Client
+        from django_tenants.utils import schema_context
+        from tests.site.routing.notes import tasks
+
+        ids = []
+        for name in ("acme", "globex", "public"):
+            with schema_context(name):
+                ids.append(tasks.where.enqueue().id)
+        for view in ("progress", "async-progress"):
+            for id in ids:
+                body = b"".join(Client().get(f"/{view}/{id}/", headers={"host": "acme.localhost"}))
+                print(re.search("READY|UNKNOWN", body.decode())[0])
+    """)
+    assert shown.split() == ["READY", "UNKNOWN", "READY"] * 2
+
+
+def test_the_admin_and_the_metrics_refuse_the_superuser_of_a_tenant(tenants):
+    project = Project(tenants.name, "admin_settings")
+    project.manage("migrate_schemas", "--shared", "-v0")
+    project.shell("""
+        import re
+        from django.contrib import admin
+        from django.contrib.auth.models import User
+        from django.test import Client
+        from django_tenants.utils import schema_context
+        from django_pgbus.admin import PAGES
+        from tests.site.routing.customers import models
+        from tests.site.routing.notes import tasks
+
+        def signed_in(name):
+            tenant = models.Client(schema_name=name)
+            tenant.save(verbosity=0)
+            models.Domain.objects.create(domain=f"{name}.localhost", tenant=tenant)
+            client = Client(headers={"host": f"{name}.localhost"})
+            with schema_context(name):
+                client.force_login(User.objects.create_superuser(name))
+            return client
+
+        operator, customer = signed_in("public"), signed_in("initech")
+        with schema_context("globex"):
+            job = tasks.unique_where.enqueue("hank")
+
+        paths = [
+            f"/admin/pgbus/{model._meta.model_name}/{re.sub('<.*?>', job.id, str(route.pattern))}"
+            for model in PAGES
+            for route in admin.site.get_model_admin(model).urls
+        ]
+        assert len(paths) > 50
+        for path in paths:
+            assert (customer.get(path).status_code, customer.post(path).status_code) == (403, 403), path
+        assert customer.get("/admin/auth/user/").status_code == 200
+        assert b"/pgbus/" not in customer.get("/admin/").content
+        assert customer.get("/admin/pgbus/").status_code == 404
+        for path in ("/pgbus/api/metrics", "/pgbus/api/demand"):
+            assert customer.get(path).status_code == 403
+        assert list(customer.get("/pgbus/api/health").json()) == ["ok"]
+
+        token = {"authorization": "Bearer the-token-of-the-operator"}
+        assert customer.get("/pgbus/api/demand", headers=token).status_code == 200
+        assert operator.get("/pgbus/api/demand").status_code == 200
+        assert b"hank" in operator.get(f"/admin/pgbus/message/{job.id}/change/").content
+    """)
 
 
 def test_a_job_runs_again_in_its_own_tenant(tenants):

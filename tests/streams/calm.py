@@ -10,6 +10,8 @@ from typing import Any
 class Calm:
     """Surroundings of a run in which nothing happens, but for what is to happen while it waits."""
 
+    backoff_reason = ""
+
     def __init__(self, meanwhile: Any = None) -> None:
         self.meanwhile = meanwhile
 

@@ -13,7 +13,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Stream, consume, signals
 from django_pgbus.models import ConsumerGroup
-from django_pgbus.releases import known
+from django_pgbus.releases import known, own
 from django_pgbus.streams import apps, groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
@@ -101,3 +101,14 @@ def test_blocked_declaration_is_repeated_and_holds_up_only_the_end_of_a_burst(st
             other.commit()
             until(lambda: worker.code == 0)
     assert seen == [1, 2]
+
+
+def test_a_burst_ends_without_a_group_that_is_held_back():
+    consume(a_stream(entries=1), group="totals")(handle)
+    consume("ledger", group="renamed")(handle)
+    with (
+        mock.patch.object(own, "is_held_back", side_effect=lambda kind, name: name == "ledger/renamed"),
+        a_worker(**ALL_STREAMS, burst=True) as worker,
+    ):
+        until(lambda: worker.code == 0)
+    assert seen == [1]

@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 from django.core.management import call_command
 from django.core.management.sql import emit_post_migrate_signal
-from django.db.models import F
+from django.db.models import F, ProtectedError
 
 from django_pgbus import Stream, consume
 from django_pgbus.doctor import streams as doctor
@@ -67,6 +67,21 @@ def test_status_names_a_removed_group_that_holds_expired_entries():
     stored.stop_workers("another service")
     StreamLog.objects.update(drops_unhandled=True)
     assert not is_reported("ledger/removed")
+
+
+@pytest.mark.parametrize("model", [ConsumerGroup, StreamLog])
+def test_a_group_cannot_be_deleted_while_a_worker_runs_it(model):
+    consume(made(), group="mail")(handle)
+    migrate()
+    stored.start_worker("old")
+    Worker.objects.update(streams="ledger/other, ledger/mail")
+    with mock.patch.object(apps, "is_test_run", return_value=False):
+        with pytest.raises(ProtectedError, match="ledger/mail"):
+            model.objects.get().delete()
+        assert Cursor.objects.exists()
+        Worker.objects.update(streams="ledger/mail2")
+        model.objects.get().delete()
+    assert not ConsumerGroup.objects.exists()
 
 
 def test_group_starts_at_migrate_except_in_a_test_database():

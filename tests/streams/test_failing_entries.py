@@ -197,6 +197,25 @@ def test_an_async_handler_that_ends_its_loop_has_failed_and_others_go_on(ends):
 
 
 @pytest.mark.parametrize("is_async", [False, True])
+def test_an_entry_fails_even_if_its_handler_catches_the_timeout(is_async):
+    a_stream(entries=1)
+
+    @as_module_level
+    def handler(entry):
+        with contextlib.suppress(Exception):
+            until(lambda: False)
+
+    @as_module_level
+    async def ahandler(entry):
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(20)
+
+    a_group(ahandler if is_async else handler, timeout=0.1, max_attempts=1)
+    run_consumer_groups()
+    assert [letter.exception for letter in failed()] == ["django_pgbus.exceptions.TaskTimeout"]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
 def test_timeout_ends_an_entry_and_the_others_go_on(is_async):
     a_stream(entries=3)
     seen = []

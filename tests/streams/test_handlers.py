@@ -179,7 +179,7 @@ def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
 
 
 def test_an_entry_redriven_after_a_rewind_holds_back_its_key_in_a_lower_range():
-    rewound_past_what_is_kept(key=lambda entry: "a")
+    rewound_past_what_is_kept(key=lambda entry: "a", on_dead_letter="continue")
     execute("UPDATE pgbus_stream_exceptions SET status = 'running', until = now() + interval '1 h'")
     run_consumer_groups()
     assert [(one.position, one.attempts) for one in failed(status="ready")] == [(n, 0) for n in range(20, 26)]

@@ -71,7 +71,7 @@ def test_entries_of_a_key_are_done_in_order_also_where_one_fails(size, transacti
     all_done(40)
 
 
-def test_a_dead_letter_lets_the_others_of_its_key_pass():
+def test_with_continue_a_dead_letter_lets_the_others_of_its_key_pass():
     stream = a_stream()
     stream.append_many([{"n": n, "account": "a"} for n in range(6)])
     done = []
@@ -82,7 +82,7 @@ def test_a_dead_letter_lets_the_others_of_its_key_pass():
             raise ValueError
         done.append(entry.payload["n"])
 
-    a_group(handler, key=by_account, max_attempts=2, backoff=at_once)
+    a_group(handler, key=by_account, on_dead_letter="continue", max_attempts=2, backoff=at_once)
     with a_worker(**ALL_STREAMS):
         until(lambda: len(done) == 5 and not failed(status="ready") and not failed(status="running"))
     assert done == [0, 2, 3, 4, 5]

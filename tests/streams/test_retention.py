@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from datetime import timedelta
 
 import pytest
 from django.db import OperationalError, connection, connections, transaction
+from django.urls import reverse
 from django.utils import timezone
 
 from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
-from tests.support.factories import EntryExceptionFactory, StreamLogFactory
+from tests.support.factories import EntryExceptionFactory, RangeLeaseFactory, StreamLogFactory
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import until
@@ -90,6 +93,33 @@ def test_an_operator_can_allow_dropping_unhandled_entries():
     StreamLog.objects.update(drops_unhandled=True)
     assert sweeps.drop_old_partitions() == 3
     assert payloads(log)[0] == 30
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_each_group_counts_the_unhandled_entries_that_it_lost(admin_client, in_transaction):
+    log = filled()
+    execute(f"DELETE FROM {log_table(log.id())} WHERE position = 25")  # a gap
+    group(log, "done", committed=35)
+    slow = group(log, "slow", committed=4)
+    Cursor.objects.filter(group=slow).update(claimed=20)
+    EntryExceptionFactory(group=slow, position=5)
+    EntryExceptionFactory(group=slow, position=6, status="dead", payload="6")
+    RangeLeaseFactory(group=slow, low=10, high=12, until=timezone.now() - timedelta(hours=1))
+    StreamLog.objects.update(drops_unhandled=True)
+
+    def dropped():
+        return dict(ConsumerGroup.objects.filter(stream_id=log.id()).values_list("name", "dropped_entries"))
+
+    partitions.record_dropped(log.id(), partitions=1)  # as before a detach that failed
+    with transaction.atomic() if in_transaction else nullcontext():
+        assert sweeps.drop_old_partitions() == 3
+    assert dropped() == {"done": 0, "slow": 1 + 2 + 8}
+    assert sweeps.trim_tail() == 6
+    assert dropped() == {"done": 0, "slow": 17}
+
+    page = admin_client.get(reverse("admin:pgbus_streamlog_change", args=[log.id()])).text
+    assert (page.count("Retention dropped"), page.count("dropped 17 entries")) == (1, 1)
+    assert [found.where for found in doctor.check() if "dropped 17 entries" in found.text] == ["ledger/slow"]
 
 
 def test_a_dead_letter_does_not_prevent_retention():

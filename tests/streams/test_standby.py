@@ -13,7 +13,7 @@ import pytest
 
 from django_pgbus import Snooze
 from django_pgbus.plugins import stepping_back
-from django_pgbus.streams.consuming import standby
+from django_pgbus.streams.consuming import loop, standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
 from tests.support.consumer_groups import _only_declared_groups, as_module_level, failed  # noqa: F401
 from tests.support.factories import WorkerFactory
@@ -219,6 +219,7 @@ def stands_by_at(monkeypatch):
         for _ in range(10 * rate):
             clock.now += 1 / rate
             watching.see_cursor(next(positions))
+            watching.join_if_untimed(clock.now)
         return watching.is_standing_by
 
     return stands_by_at
@@ -244,10 +245,39 @@ def test_a_process_whose_calls_have_all_failed_does_not_join_to_time_a_range(sta
     assert stands_by_at(watching, 35)
 
 
+@pytest.fixture
+def busy_at_once(monkeypatch):
+    """Make one entry enough for a process to join a group that it has not timed, and let it join no second one by itself."""
+    monkeypatch.setattr(standby, "UNTIMED_SECONDS", 1e9)
+    monkeypatch.setattr(loop, "JOIN_SECONDS", 600.0)
+
+
+@pytest.mark.usefixtures("busy_at_once")
+def test_a_process_joins_the_groups_that_it_has_not_timed_one_at_a_time(stream):
+    consumers = [a_group(group=name) for name in ("first", "second", "third")]
+    with followed(*consumers) as first, followed(*consumers) as second:
+
+        def count_joined():
+            for _ in range(2):  # A process decides whether to stand by when it sees the cursor move.
+                position = append(stream)
+                until(lambda upto=position: first.steps() or all(r.claimed == upto for r in first.follower._runners))
+                second.steps()
+            return sum(not runner.standby.is_standing_by for runner in second.follower._runners)
+
+        second.steps()
+        assert count_joined() == 1
+        second.follower._join_at = 0.0
+        assert count_joined() == 2
+
+
+@pytest.mark.usefixtures("busy_at_once")
 @pytest.mark.parametrize(("options", "stands_by"), [({}, False), ({"route_to": "mail"}, True)], ids=["plain", "routed"])
-def test_no_process_joins_a_routed_group_to_time_a_range(stream, stands_by_at, options, stands_by):
-    with followed(a_group(**options)) as worker:
-        assert stands_by_at(worker.runner.standby, 35) is stands_by
+def test_no_process_joins_a_routed_group_to_time_a_range(stream, options, stands_by):
+    with fleet(stream, a_group(**options)) as (first, second):
+        append(stream)
+        first.until_handled(2)
+        second.steps()
+        assert second.runner.standby.is_standing_by is stands_by
 
 
 def test_a_process_joins_a_group_that_two_others_work_on(stream):

@@ -40,9 +40,10 @@ def raises(entry):
 
 
 @pytest.mark.parametrize("attempts", [1, 3], ids=["in a range", "as a retry"])
-def test_any_error_becomes_a_dead_letter(attempts):
+@pytest.mark.parametrize("sensitive", [(), ("card",)], ids=["readable", "masked"])
+def test_any_error_becomes_a_dead_letter(attempts, sensitive):
     a_stream(entries=len(ERRORS))
-    a_group(raises, max_attempts=attempts)
+    a_group(raises, max_attempts=attempts, sensitive=sensitive)
     consume_stream("ledger", include_delayed=True, raise_failures=False)
     assert list(EntryException.objects.values_list("status", "attempts")) == [("dead", attempts)] * len(ERRORS)
 

@@ -44,7 +44,7 @@ def load(tmp_path, monkeypatch):
 
 
 def reported(id):
-    return sum(one.id == f"pgbus.{id}" for one in check_project())
+    return sum(one.id == f"pgbus.{id}" and one.is_serious() for one in check_project())
 
 
 def handle(entry): ...
@@ -56,7 +56,7 @@ async def ahandle(entry): ...
 @pytest.mark.parametrize("route", [None, "mail"])
 def test_handlers_of_one_name_are_reported_and_get_their_own_entries(load, route):
     module = load(*(f"{name!r}, group='g', route_to={route!r}" for name in "ab"))
-    assert reported("W042") == 1
+    assert reported("E042") == 1
     for name in "ab":
         made(name).append()
         consume_stream(name)
@@ -66,21 +66,21 @@ def test_handlers_of_one_name_are_reported_and_get_their_own_entries(load, route
 
 def test_a_handler_that_replaces_its_namesake_in_one_group_is_reported(load):
     load("'a', group='g'", "'a', group='g'")
-    assert reported("W042") == 1
+    assert reported("E042") == 1
 
 
 def test_a_reload_or_another_declaration_of_the_same_function_is_not_reported(load):
     module = importlib.reload(load("'a', group='g'"))
     for group in ("g", "other"):
         consume("a", group=group)(module.handle)
-    assert reported("W042") == 0
+    assert reported("E042") == 0
 
 
 @pytest.mark.parametrize(("retention", "count"), [(90, 1), (0, 0), (3600, 0), (None, 0), (timedelta(seconds=90), 0)])
 def test_check_reports_a_retention_that_looks_like_days(retention, count):
     Stream("ledger", retention=retention)
     Stream("ledger")
-    assert reported("W043") == count
+    assert reported("E043") == count
 
 
 @pytest.mark.parametrize("handler", [handle, ahandle])

@@ -535,6 +535,7 @@ class StreamConsumerFactory(Factory):
     transactional = False
     max_attempts = None
     backoff = None
+    on_dead_letter = None
     timeout = None
     sensitive = ()
 

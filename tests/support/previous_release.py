@@ -18,17 +18,17 @@ def has_full_history():
 
 
 @pytest.fixture
-def released(request, tmp_path):
-    """Return a folder with the package of the release in the parameter, taken from the repository's history."""
-    commit = RELEASES[request.param]
+def released(tmp_path):
+    """Return a folder with the package of the previous release, taken from the repository's history."""
+    commit = RELEASES[PREVIOUS]
     archive = subprocess.run(["git", "archive", commit, "django_pgbus"], cwd=ROOT, capture_output=True)
     if archive.returncode and not has_full_history():
         pytest.skip(f"Needs a clone that contains commit {commit}: {archive.stderr.decode()}")
     assert archive.returncode == 0, archive.stderr.decode()
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
     # This hides the entry points of the installed version, which name modules that the release lacks.
-    (metadata := tmp_path / f"django_pgbus-{request.param}.dist-info").mkdir()
-    (metadata / "METADATA").write_text(f"Name: django-pgbus\nVersion: {request.param}\n")
+    (metadata := tmp_path / f"django_pgbus-{PREVIOUS}.dist-info").mkdir()
+    (metadata / "METADATA").write_text(f"Name: django-pgbus\nVersion: {PREVIOUS}\n")
     return tmp_path.resolve()
 
 

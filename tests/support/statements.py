@@ -27,10 +27,14 @@ def all_statements() -> Iterator[tuple[str, Statement]]:
     for module in pkgutil.walk_packages(django_pgbus.__path__, "django_pgbus."):
         if ".migrations" in module.name or ".management" in module.name or "pytest_plugin" in module.name:
             continue
-        for name, value in vars(importlib.import_module(module.name)).items():
-            if isinstance(value, (Statement, LogStatement)) and id(value) not in seen:
-                seen.add(id(value))
-                yield f"{module.name}.{name}", value.of(0) if isinstance(value, LogStatement) else value
+        for name, attribute in vars(importlib.import_module(module.name)).items():
+            # A dict may have one variant of a statement for each table.
+            variants = attribute.items() if type(attribute) is dict and name.isupper() else [("", attribute)]
+            for variant, value in variants:
+                if isinstance(value, (Statement, LogStatement)) and id(value) not in seen:
+                    seen.add(id(value))
+                    path = f"{module.name}.{name}" + (f"[{variant}]" if variant else "")
+                    yield path, value.of(0) if isinstance(value, LogStatement) else value
 
 
 def numbered(sql: str) -> str:

@@ -1,40 +1,57 @@
-"""A key function names only the arguments that it needs, and mistakes with rules and keys are reported."""
+"""A key function gets a task's arguments by name, however the call was spelled, or its declaration is refused."""
 
 from __future__ import annotations
 
 import functools
 import inspect
+import json
 import random
-import re
-import sys
-from weakref import WeakSet
+import traceback
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from uuid import UUID
 
 import pytest
-from django.core.checks import run_checks
 from django.db import transaction
 
 from django_pgbus import (
+    Batch,
     Limit,
     circuit_breaker,
     debounce,
+    enqueue_many,
     ensures_uniqueness,
     limits_concurrency,
     limits_rate,
+    recurring,
+    remote,
     task,
+    workflows,
 )
+from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import InvalidKey
-from django_pgbus.models import UniquenessKey
-from django_pgbus.tasks import checks, key_arguments, key_mistakes, lookup, shared_keys, unused_rules
-from django_pgbus.tasks.task import changed, internal_task
-from django_pgbus.worker import stages
+from django_pgbus.models import Semaphore, UniquenessKey
+from django_pgbus.tasks import shared_keys
+from django_pgbus.tasks.registry import task_modules, task_rules
+from django_pgbus.tasks.task import internal_task
+from django_pgbus.testing import fire_schedules, run_enqueued
+from tests.schedules.rows import no_schedules_in_code
+
+RULES = {
+    "unique": ensures_uniqueness,
+    "limit": functools.partial(limits_concurrency, to=1),
+    "rate": functools.partial(limits_rate, to=1, per=1),
+    "debounce": functools.partial(debounce, wait=1),
+    "breaker": functools.partial(circuit_breaker, on=OSError),
+}
 
 
 @pytest.fixture(autouse=True)
 def fresh_process(monkeypatch):
-    monkeypatch.setattr(unused_rules, "_unused", WeakSet())
     monkeypatch.setattr(shared_keys, "_reported_task_pairs", set())
-    monkeypatch.setattr(lookup, "_is_worker", False)
-    monkeypatch.setattr(checks, "task_modules", {sync.module_path: __name__})
+    yield
+    for registry in (task_modules, *task_rules.values()):
+        registry.pop(f"{__name__}.made", None)
 
 
 @ensures_uniqueness(key=lambda customer_id: f"customer-{customer_id}", on_conflict="discard")
@@ -51,65 +68,107 @@ old_sync = sync
 
 
 def function(parameters, body="None"):
-    return eval(f"lambda {parameters}: {body}", {"__name__": __name__})
+    namespace = {"__name__": __name__}
+    exec(f"def made({parameters}): return {body}", namespace)
+    return namespace["made"]
 
 
 def key_of(key, func, /, *args, **kwargs):
     return Limit(to=1, key=key).key_of(internal_task()(func), args, kwargs)
 
 
-def warnings(id):
-    return [f"{one.msg} {one.hint}" for one in run_checks() if one.id == id]
+@dataclass
+class Unhashable:
+    def __call__(self, customer_id):
+        return f"{customer_id}"
 
 
+@pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize(
     ("key", "expected"),
     [
         (lambda: "all", "all"),
         (lambda customer_id: f"{customer_id}", "7"),
+        (lambda customer_id, order_id: f"{order_id}-{customer_id}", "1-7"),
         (lambda *, full, customer_id: f"{customer_id}-{full}", "7-False"),
         (lambda order_id, customer_id, full: f"{customer_id}-{full}", "7-False"),
+        (lambda order_id, full=None: f"{order_id}-{full}", "1-False"),
         (lambda order, customer: f"{order}-{customer}", "1-7"),
-        (lambda *args: f"{args[1]}", "7"),
-        (lambda **kwargs: f"{kwargs['customer_id']}", "7"),
+        (lambda pk, *args: f"{pk}", "1"),
+        (
+            lambda customer_id, *args, **kwargs: f"{customer_id}{args}{kwargs}",
+            "7(1, False){'order_id': 1, 'full': False}",
+        ),
+        (lambda *args, **kwargs: f"{kwargs.get('order_id')}-{args[1]}", "1-7"),
+        ("order-{order_id}".format, "order-1"),
+        (lambda customer_id, **kwargs: f"{kwargs}", "{'order_id': 1, 'full': False}"),
+        (lambda customer_id, *, prefix="c": f"{prefix}{customer_id}", "c7"),
+        (functools.partial(lambda prefix, customer_id: f"{prefix}{customer_id}", "c"), "c7"),
         (functools.cache(lambda customer_id: f"{customer_id}"), "7"),
+        ("{}-{}".format, "1-7"),
+        (Unhashable(), "7"),
     ],
 )
-def test_every_spelling_of_a_call_gets_the_same_key(key, expected):
-    assert key_of(key, sync.func, 1, 7) == expected
-    assert key_of(key, sync.func, 1, 7, False) == expected
-    assert key_of(key, sync.func, 1, customer_id=7) == expected
-    assert key_of(key, sync.func, full=False, customer_id=7, order_id=1) == expected
-
-
-def test_a_default_arrives_as_a_passed_value_would():
-    assert key_of(lambda sizes: f"{sizes}", lambda sizes=(1, 2), unstorable=object: None) == "[1, 2]"
-
-
-def test_an_argument_that_the_function_does_not_name_does_not_change_its_defaults():
-    key = function("a, full=None", "f'{a}-{full}'")
-    func = function("a, full=False, extra=0")
-    assert key_of(key, func, 1) == key_of(key, func, 1, extra=1)
+def test_every_spelling_of_a_call_gets_the_same_key(rule, key, expected):
+    declared = RULES[rule](key=key)(task(function("order_id, customer_id, full=False")))
+    for args, kwargs in [
+        ([1, 7], {}),
+        ([1, 7, False], {}),
+        ([1], {"customer_id": 7}),
+        ([], {"full": False, "customer_id": 7, "order_id": 1}),
+    ]:
+        assert getattr(declared, rule).key_of(declared, args, kwargs) == expected
 
 
 @pytest.mark.parametrize(
-    ("key", "func", "is_reported"),
+    ("key", "func", "args", "kwargs", "expected"),
     [
-        ("a, full=None", "a, full=False", True),
-        ("a, full=False", "a, full=False", False),
-        ("customer", "order_id, customer_id=1", True),
-        ("customer", "order_id, customer_id, **more", True),
-        ("pk", "order_id, customer_id=1", False),
+        ("pk", "order, full=False", [1, True], {}, {"pk": 1}),
+        ("pk", "*, order", [], {"order": 1}, {"pk": 1}),
+        ("pk, prefix='p'", "order, *, full=False", [1], {"full": True}, {"pk": 1, "prefix": "p"}),
+        ("region", "reason, region='eu'", ["import"], {}, {"region": "eu"}),
+        ("order, first", "order, *items", [1, 2, 3], {}, {"order": 1, "first": 2}),
+        ("order, *items", "order, *items", [1, 2, 3], {}, {"order": 1, "items": (2, 3)}),
+        ("region", "order, **options", [1], {"region": "eu"}, {"region": "eu"}),
+        ("order, region=None", "order, shop, **options", [1, 2], {}, {"order": 1, "region": None}),
+        ("a, /, **options", "a, /, **options", [1], {"a": 2}, {"a": 1, "options": {"a": 2}}),
+        ("sizes", "sizes=(1, 2)", [], {}, {"sizes": [1, 2]}),
+        ("*args, **kwargs", "a, b=object(), *, c=object()", [1], {}, {"args": (1,), "kwargs": {"a": 1}}),
     ],
 )
-def test_other_defaults_and_misspellings_are_reported(key, func, is_reported):
-    problem = key_mistakes.problem(inspect.signature(function(key)), inspect.signature(function(func)))
-    assert bool(problem) is is_reported
+def test_what_a_key_function_receives(key, func, args, kwargs, expected):
+    received = key_of(function(key, "repr(sorted(locals().items()))"), function(func), *args, **kwargs)
+    assert received == repr(sorted(expected.items()))
 
 
-def test_a_misspelled_name_does_not_get_the_first_argument():
-    with pytest.raises(InvalidKey):
-        key_of(lambda customer: f"{customer}", sync.func, 1, 7)
+def test_a_built_in_gets_no_defaults():
+    assert key_of(str, function("order, full=False"), order=1) == "1"
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("key", ["customer", "order, customer_id", "order_id, customer=1", "a, b, c, d", "*, pk"])
+def test_a_mismatch_is_refused_with_the_names_to_use(rule, key):
+    with pytest.raises(InvalidTask, match="order_id, customer_id, full"):
+        RULES[rule](key=function(key))(task(function("order_id, customer_id, full=False")))
+
+
+def test_remote_refuses_a_mismatch_with_the_names_to_use():
+    with pytest.raises(InvalidKey, match="order_id, customer_id, full"):
+        remote(sync, to="warehouse", key=lambda customer: customer)
+
+
+def test_the_context_is_no_argument():
+    with pytest.raises(InvalidTask, match="names: order"):
+        task(takes_context=True, limit=Limit(to=1, key=function("context, order")))(function("context, order"))
+
+
+@pytest.mark.parametrize("key", [lambda region: region, lambda order: 1 / 0])
+def test_the_frames_of_a_failed_key_show_no_default_that_it_does_not_take(key):
+    func = function("order, shop, pin='s3cr3t', **options")
+    with pytest.raises(InvalidKey) as raised:
+        key_of(key, func, 1, 2)
+    shown = traceback.TracebackException.from_exception(raised.value.__cause__, capture_locals=True)
+    assert "s3cr3t" not in "".join(shown.format())
 
 
 def random_parameters(rng, pool):
@@ -129,96 +188,27 @@ def random_parameters(rng, pool):
     return ", ".join(parts)
 
 
-def random_calls(seed):
-    """Yield a key function that shows all that it receives, a task's function, and a valid call of the latter."""
+@pytest.mark.parametrize("seed", range(3))
+def test_a_key_function_gets_what_the_task_gets_under_each_name(seed):
     rng = random.Random(seed)
+    compared = 0
     for _ in range(400):
-        key = function(random_parameters(rng, "abcde"), "repr(locals())")
+        key = function(random_parameters(rng, "abcd"), "json.dumps(locals())")
+        key.__globals__["json"] = json
         func = function(random_parameters(rng, "abcd"), "dict(locals())")
         for _ in range(12):
             args = list(range(100, 100 + rng.randint(0, 4)))
             kwargs = {name: name.upper() for name in rng.sample("abcd", rng.randint(0, 3))}
             try:
-                func(*args, **kwargs)
-                inspect.signature(func).bind(*args, **kwargs)
+                of_task = func(*args, **kwargs)
             except TypeError:
                 continue
-            yield key, func, args, kwargs
-
-
-@pytest.mark.parametrize("seed", range(3))
-def test_no_key_of_0_5_0_changes(seed):
-    compared = 0
-    for key, func, args, kwargs in random_calls(seed):
-        try:
-            released = key(*args, **kwargs)  # how 0.5.0 computes a key
-        except TypeError:
-            continue
-        assert key_of(key, func, *args, **kwargs) == released
-        compared += 1
+            names = set(inspect.signature(key).parameters) - {"args", "kwargs"}
+            if names <= set(of_task) and not names & set(of_task.get("kwargs", ())):
+                of_key = json.loads(key_of(key, func, *args, **kwargs))
+                assert {name: of_key[name] for name in names} == {name: of_task[name] for name in names}
+                compared += 1
     assert compared > 100
-
-
-def test_the_suggested_lambda_gets_the_arguments_that_it_names():
-    for key, func, args, kwargs in random_calls(0):
-        received = func(*args, **kwargs)
-        if received.get("args") or received.get("kwargs"):
-            continue
-        suggested = key_mistakes.suggestion(inspect.signature(key), inspect.signature(func))
-        fixed = function(suggested.removeprefix("lambda"), "dict(locals())")
-        assert key_arguments.call(fixed, internal_task()(func), args, kwargs).items() <= received.items()
-
-
-@pytest.mark.parametrize(
-    ("parameters", "remedy"),
-    [
-        ("customer_id", None),
-        ("order, customer", None),
-        ("order_id, *args, **kwargs", None),
-        ("customer_id, *args", "lambda customer_id:"),
-        ("customer_id, full", "lambda *, customer_id, full:"),
-        ("customer_id, order_id", "lambda order_id, customer_id:"),
-        ("customer", "lambda order_id, customer_id, full:"),
-    ],
-)
-def test_check_gives_the_right_lambda(monkeypatch, parameters, remedy):
-    monkeypatch.setattr(sys.modules[__name__], "sync", changed(sync, limit=Limit(to=1, key=function(parameters))))
-    assert [remedy in text for text in warnings("pgbus.W039")] == ([True] if remedy else [])
-
-
-@pytest.mark.parametrize(
-    "decorator",
-    [
-        limits_concurrency(to=1),
-        limits_rate(to=1, per=1),
-        ensures_uniqueness(),
-        debounce(wait=1),
-        circuit_breaker(on=OSError),
-    ],
-)
-def test_check_names_a_rule_that_no_task_uses(decorator):
-    @decorator
-    def handler(): ...
-
-    [text] = warnings("pgbus.W038")
-    assert handler.__qualname__ in text
-
-
-def test_a_rule_below_a_wrapper_and_task_is_used():
-    inner = ensures_uniqueness()(function(""))
-    task(functools.wraps(inner)(function("")))
-    assert not warnings("pgbus.W038")
-
-
-@pytest.mark.parametrize("silenced", [[], ["pgbus.W038"]])
-def test_a_starting_worker_logs_an_unused_rule(caplog, monkeypatch, settings, silenced):
-    @limits_concurrency(to=1)
-    def handler(): ...
-
-    settings.SILENCED_SYSTEM_CHECKS = silenced
-    monkeypatch.setattr(stages.Current, "entered", set())
-    stages.enter(stages.READY, "worker")
-    assert (handler.__qualname__ in caplog.text) == (not silenced)
 
 
 @pytest.mark.django_db
@@ -238,6 +228,9 @@ def test_a_drop_for_another_task_is_logged_once(caplog):
 def test_a_renamed_task_is_not_another_task(caplog):
     shared_keys.report_drop(sync.module_path, 1, f"{__name__}.old_sync")
     assert not caplog.messages
+
+
+# --- other decorators -----------------------------------------------------------------------------
 
 
 def with_client(func):
@@ -266,76 +259,119 @@ def logged(func):
     return functools.wraps(func)(lambda *args, **kwargs: func(*args, **kwargs))
 
 
-def check_key(monkeypatch, key, func):
-    monkeypatch.setitem(globals(), "sync", changed(internal_task()(func), limit=Limit(to=1, key=key)))
-    return [one.hint for one in checks.check_rules() if one.id == "pgbus.W039"]
-
-
 CHARGE = "client, order, currency='EUR'"
 
 
 @pytest.mark.parametrize(
-    ("decorators", "parameters", "key", "is_reported"),
+    ("decorators", "parameters", "key", "args", "is_refused"),
     [
-        ([with_client], CHARGE, "order", True),
-        ([with_client], CHARGE, "*, order", True),
-        ([with_client], CHARGE, "order, currency", True),
-        ([with_client], CHARGE, "order, currency='EUR'", False),
-        ([with_client, transaction.atomic], CHARGE, "order", True),
-        ([transaction.atomic, with_client], CHARGE, "order", True),
-        ([transaction.atomic], CHARGE, "order", False),
-        ([transaction.atomic(durable=True)], CHARGE, "order", False),
-        ([with_declared_client], CHARGE, "order", False),
-        ([with_declared_client, in_shop], CHARGE, "order", True),
-        ([with_client_by_name], CHARGE, "order", True),
-        ([in_shop], "order", "shop, order", False),
-        ([in_shop], "order, full=False", "order", True),
-        ([in_unnamed_shop], "order", "shop, order", False),
-        ([logged], "order", "order", False),
-        ([logged], "order", "pk", False),
-        ([logged], "order", "", False),
-        ([logged], "order, *, shop", "*, shop", False),
-        ([logged], "order, shop", "shop, order", True),
+        ([transaction.atomic], CHARGE, "order", ["client", 7], False),
+        ([transaction.atomic(durable=True)], CHARGE, "order", ["client", 7], False),
+        ([with_declared_client], CHARGE, "order", [7, "USD"], False),
+        ([with_declared_client, transaction.atomic], CHARGE, "order", [7, "USD"], False),
+        ([with_client_by_name], CHARGE, "order", [7, "USD"], False),
+        ([with_client], CHARGE, "order", [7], False),
+        ([with_client], CHARGE, "order, *args, **kwargs", [7, "USD"], False),
+        ([in_shop], "order", "shop, order", ["shop", 7], False),
+        ([in_unnamed_shop], "order", "shop, order", ["shop", 7], False),
+        ([with_client], CHARGE, "order", [7, "USD"], True),
+        ([with_client], CHARGE, "*, order", [7, "USD"], True),
+        ([with_client, transaction.atomic], CHARGE, "order", [7, "USD"], True),
+        ([transaction.atomic, with_client], CHARGE, "order", [7, "USD"], True),
+        ([with_declared_client, in_shop], CHARGE, "order", ["shop", 7], True),
     ],
 )
-def test_check_reports_a_guess_under_a_decorator(monkeypatch, decorators, parameters, key, is_reported):
+def test_under_a_decorator_the_key_is_right_or_refused(decorators, parameters, key, args, is_refused):
     func = function(parameters)
     for decorator in decorators:
         func = decorator(func)
-    assert bool(check_key(monkeypatch, function(key), func)) is is_reported
+    if is_refused:
+        with pytest.raises(InvalidKey, match="as it was written"):
+            key_of(function(key, "str(order)"), func, *args)
+    else:
+        assert key_of(function(key, "str(order)"), func, *args) == "7"
 
 
+def test_under_a_decorator_a_function_without_parameters_gets_none():
+    assert key_of(lambda: "all", with_client(function(CHARGE)), 7) == "all"
+
+
+def test_under_a_decorator_swapped_names_are_refused():
+    with pytest.raises(InvalidTask, match=r"has \(order, shop\)"):
+        task(limit=Limit(to=1, key=function("shop, order")))(logged(function("order, shop")))
+
+
+# --- the suggested key ----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("rule", ["unique", "debounce"])
+def test_the_suggested_key_tells_equal_calls_from_others(rule):
+    func = function("json, day=None, *more, full=False, **options")
+    with pytest.raises(InvalidTask) as raised:
+        RULES[rule]()(task(func))
+    key = eval(str(raised.value).partition("key=")[2].rstrip("."), {"json": json})
+
+    first = key_of(key, func, [{"a": 1, "b": {"c": 2, "d": 3}}], x=1, y=2)
+    assert first == key_of(key, func, y=2, x=1, full=False, json=[{"b": {"d": 3, "c": 2}, "a": 1}])
+    others = [
+        key_of(key, func, 1),
+        key_of(key, func, "1"),
+        key_of(key, func, UUID(int=1)),
+        key_of(key, func, 1, date(2030, 1, 1)),
+        key_of(key, func, 1, None, 2),
+        key_of(key, func, 1, full=True),
+        key_of(key, func, 1, x=1),
+    ]
+    assert len(set(others)) == len(others)
+
+
+# --- every way to enqueue -------------------------------------------------------------------------
+
+
+@limits_concurrency(to=1, key=lambda customer_id, order_id: f"charge-{order_id}")
+@task
+def charge(order_id, customer_id):
+    return Semaphore.objects.get().key
+
+
+@task(queue_name="first")
+def parent():
+    workflows.gather("charges", [(charge, [1, 7])])
+
+
+@task(queue_name="first")
+def first_link():
+    return 1
+
+
+def in_a_batch():
+    with Batch():
+        charge.enqueue(1, 7)
+
+
+def by_a_schedule():
+    with no_schedules_in_code():
+        recurring(every=60, args=[1, 7])(charge)
+        fire_schedules(datetime(2030, 1, 1, tzinfo=UTC))
+
+
+def by_a_job(start):
+    start()
+    run_enqueued(["first"])
+
+
+@pytest.mark.django_db
 @pytest.mark.parametrize(
-    ("decorator", "choice", "args"),
+    "enqueue",
     [
-        (logged, 0, ["client", 7, "USD"]),
-        (with_client, 1, [7, "USD"]),
-        (with_client_by_name, 0, [7, "USD"]),
-        (in_shop, 0, ["shop", "client", 7]),
+        pytest.param(lambda: charge.enqueue(1, 7), id="enqueue"),
+        pytest.param(lambda: enqueue_many(charge, [([1, 7], {})]), id="enqueue_many"),
+        pytest.param(in_a_batch, id="batch"),
+        pytest.param(by_a_schedule, id="schedule"),
+        pytest.param(lambda: by_a_job(parent.enqueue), id="workflow"),
+        pytest.param(lambda: by_a_job(workflows.chain(first_link, (charge, [7])).enqueue), id="chain"),
     ],
 )
-def test_the_remedy_for_a_guess_gives_the_right_key_and_no_warning(monkeypatch, decorator, choice, args):
-    func = decorator(function(CHARGE))
-    [hint] = check_key(monkeypatch, function("order"), func)
-    key = function(re.findall(r"lambda (.*?):", hint)[choice], "str(order)")
-    assert key_of(key, func, *args) == "7"
-    assert not check_key(monkeypatch, key, func)
-
-
-def key_without_force(order, force=None):
-    return f"force-{order}"
-
-
-@pytest.mark.parametrize("decorator", [transaction.atomic, logged])
-@pytest.mark.parametrize(
-    ("key", "is_reported"),
-    [
-        (key_without_force, False),
-        (lambda order, force=None: f"{order}", False),
-        (lambda order, force=None: f"{order}-{force}", True),
-        (lambda order, force=None: "{order}-{force}".format(**locals()), True),
-        (function("order, force=None", "str(force)"), True),  # It has no source.
-    ],
-)
-def test_another_default_is_reported_only_if_it_may_be_used(monkeypatch, decorator, key, is_reported):
-    assert bool(check_key(monkeypatch, key, decorator(function("order, force=False")))) is is_reported
+def test_every_way_to_enqueue_passes_arguments_by_name(enqueue):
+    enqueue()
+    assert "charge-1" in [result.return_value for result in run_enqueued()]

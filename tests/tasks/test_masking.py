@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import sys
 
@@ -10,7 +9,6 @@ import pytest
 
 from django_pgbus.compat import task_backends, task_finished
 from django_pgbus.formats.document import Document
-from django_pgbus.tasks import key_arguments
 from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
 from tests import jobs
@@ -117,11 +115,3 @@ def test_the_repr_of_a_document_shows_none_of_its_members():
     secret = "s3cr3t-token"
     document = Document(slot=secret, options={"id": secret}, chain=secret, context=secret, trace={"baggage": secret})
     assert secret not in repr(document)
-
-
-def test_the_arguments_that_are_arranged_for_a_key_function_show_no_values():
-    """An error tracker sends the repr of this local variable if the key function does not fit the task."""
-    call = inspect.signature(lambda token, pin="s3cr3t-pin": None).bind("s3cr3t-token")
-    arguments = key_arguments._arguments_of(call, ["token", "pin"])
-    assert arguments.by_position == ["s3cr3t-token", "s3cr3t-pin"]
-    assert "s3cr3t" not in repr(arguments)

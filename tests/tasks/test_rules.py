@@ -48,14 +48,14 @@ def test_a_rule_is_stored_in_the_released_format_and_read_back(rule, terms):
 
 def test_every_rule_has_its_own_kind_of_wait():
     waits = [kind.waits_for for kind in constraints.kinds()]
-    assert sorted(waits) == sorted({*BlockedExecution.WaitsFor.values, "breaker"} - {"feature"})
+    assert sorted(waits) == sorted({*BlockedExecution.WaitsFor.values, "breaker", "older_job"} - {"feature"})
 
 
-def test_a_rule_that_merges_calls_is_not_stored():
+def test_a_rule_that_merges_calls_is_found_and_stored():
     debounced = task(debounce=Debounce(key=by_order, wait=1))(ship)
 
     assert rules.merging_rule(debounced) is debounced.debounce
-    assert rules.bind(debounced, [7], {}).text() is None
+    assert [rule.option for rule in rules.bind(debounced, [7], {}).rules] == ["debounce"]
 
 
 def test_an_option_refuses_the_rule_of_another_option():

@@ -64,12 +64,12 @@ def test_the_max_attempts_setting_applies_when_the_task_runs(settings):
 
 def test_a_task_of_django_s_own_decorator_runs_with_the_defaults():
     made = stock_task(function)
-    assert policy_of(made) == Policy(max_attempts=5)
+    assert policy_of(made) == Policy(max_attempts=5, sensitive=("token",))
     plain = Task(
         func=function, priority=0, backend="default", queue_name="default", run_after=None, takes_context=False
     )
     assert type(plain) is Task
-    assert policy_of(plain) == Policy(max_attempts=5)
+    assert policy_of(plain) == Policy(max_attempts=5, sensitive=("token",))
 
 
 @pytest.mark.skipif((6, 0) <= django.VERSION < (6, 1), reason="Django 6.0 passes no options on")

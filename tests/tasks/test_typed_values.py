@@ -240,7 +240,7 @@ def test_a_worker_receives_and_returns_typed_values():
         stored = echo.get_result(result.id)
         assert repr(result.args[0]) == repr(stored.args[0]) == repr(stored.return_value) == repr(VALUES)
     assert [echo.get_result(one.id).return_value for one in (bare, plain)] == [Decimal("1.10"), "1.10"]
-    # Release 0.1.0 reads only the `result` column.
+    # The `result` column holds plain JSON, and the types are beside it.
     assert Archived.objects.get(pk=bare.id).result == Archived.objects.get(pk=plain.id).result == '"1.10"'
     assert Archived.objects.get(pk=plain.id).result_types is None
 

@@ -16,6 +16,7 @@ from django.utils import timezone
 
 from django_pgbus import apps
 from django_pgbus.models import ConsumerGroup, Schedule, Subscription
+from django_pgbus.postgres.sql import HAS_TEST_MARK, MARK_TEST_DATABASE
 from django_pgbus.testing import consume_stream
 from django_pgbus.worker import sql, under_test
 from tests.support.ranges import a_group, a_stream, empty_registries
@@ -27,7 +28,7 @@ EVERYTHING = (1, 1, ["in code", "run time"])
 
 @pytest.fixture(autouse=True)
 def _test_name(monkeypatch, db):
-    sql.MARK_TEST_DATABASE.count()
+    MARK_TEST_DATABASE.count()
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
     monkeypatch.setattr(apps, "_original_database_names", {"default": "shop"})
     with mock.patch.dict(os.environ):
@@ -113,7 +114,7 @@ def remove_mark():
 def test_a_database_that_no_runner_has_created_keeps_them_and_gets_no_mark():
     remove_mark()
     assert survivors() == EVERYTHING
-    assert not sql.HAS_TEST_MARK.row().is_marked
+    assert not HAS_TEST_MARK.row().is_marked
 
 
 def test_a_database_that_only_has_the_name_of_a_clone_keeps_them():
@@ -124,7 +125,7 @@ def test_a_database_that_only_has_the_name_of_a_clone_keeps_them():
 
 def begin_to_migrate():
     emit_pre_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
-    return sql.HAS_TEST_MARK.row().is_marked
+    return HAS_TEST_MARK.row().is_marked
 
 
 def test_an_empty_database_is_marked_before_its_first_migration():
@@ -169,7 +170,7 @@ def test_a_copy_that_this_run_has_made_of_a_template_forgets_them(template):
 def test_an_existing_database_keeps_them_although_a_template_is_configured(template):
     connect_to("")
     assert survivors() == EVERYTHING
-    assert not sql.HAS_TEST_MARK.row().is_marked
+    assert not HAS_TEST_MARK.row().is_marked
 
 
 def test_a_database_is_not_new_because_another_server_lacks_it(template):

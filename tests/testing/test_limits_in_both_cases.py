@@ -95,8 +95,8 @@ def debounced(number, *, fails=False):
     [
         (rejecting, [0]),
         (discarding, [0]),
-        (keeping_last, [0, 3]),
-        (keeping_last_in_a_slot, [0, 3]),
+        (keeping_last, [3]),
+        (keeping_last_in_a_slot, [3]),
         (one_at_a_time, [0, 1, 2, 3]),
         (four_at_a_time, [0, 1, 2, 3]),
         (releasing, [0, 1, 2, 3]),

@@ -160,24 +160,21 @@ def test_waiting_for_a_token_costs_no_attempt():
     assert red(waited(1, faults=[fault("kill_child", 1.2, 1.3)])) == set()
 
 
-def debounced(called, argument="last", ready=3.0, key="a"):
-    """Return the records of a job with a first call at 0 and a last call at `called`."""
-    calls = [Call(1, "a", "first", at(0), at(0)), Call(1, key, "last", at(called), at(called))]
-    moves = [enters(0, "delayed", reason="debounced"), enters(ready), claims(4), ends(7)]
-    return job("debounced", moves, [run(5, 6)._replace(argument=argument)], calls=calls)
+def debounced(called, began):
+    """Return the records of job 0, which was called at 0, and of job 1, which was called later and replaced it."""
+    calls = [Call(0, "a", "first", at(0), at(0), at(0)), Call(1, "a", "last", at(called), at(called), at(called))]
+    moves = [enters(called, "delayed", reason="debounced"), enters(began - 0.02), claims(began - 0.01), ends(7)]
+    found = job("debounced", moves, [run(began, 6)._replace(argument="last")], calls=calls, successors={0: 1})
+    found.sent = dict.fromkeys((0, 1), Sent("debounced", "a"))
+    found.moves[0] = [move._replace(id=0) for move in (enters(0, "delayed"), discarded(called + 0.01, 0, 0))]
+    found.endings[0] = [Ending("archive", "discarded", 0, 0, "t")]
+    return found
 
 
-def test_the_last_call_runs_with_its_arguments():
-    assert red(debounced(0.5)) == set()
-    assert red(debounced(0.5, argument="first")) == {"debounce-lost"}
-    assert red(debounced(0.5, key="b")) == {"debounce-lost"}
-    assert red(debounced(5.5)) == {"debounce-lost"}  # The call was merged into a running job.
-
-
-def test_a_debounced_job_waits_after_its_last_call_but_not_past_at_most():
-    assert red(debounced(0.5, ready=1.4)) == {"debounce-early"}
-    assert red(debounced(0.5, ready=1.5)) == set()
-    assert red(debounced(1.9, ready=2.0)) == set()
+def test_a_debounced_job_waits_after_its_last_call_unless_an_earlier_one_was_due():
+    assert red(debounced(0.5, began=1.4)) == {"debounce-early"}
+    assert red(debounced(0.5, began=1.5)) == set()
+    assert red(debounced(1.1, began=1.2)) == set()
 
 
 KEEPS_LAST = Sent("keep_last", "a")
@@ -205,10 +202,15 @@ def test_a_newer_job_is_not_replaced():
     assert red(replaced(id=2)) == {"replaced-wrongly"}
 
 
-def test_a_started_job_is_not_replaced():
+@pytest.mark.parametrize(("is_running", "inherits", "is_wrong"), [(False, 1, False), (False, 0, True), (True, 1, True)])
+def test_a_successor_replaces_a_retry_and_inherits_its_attempts(is_running, inherits, is_wrong):
     found = replaced()
-    found.runs.append(run(0.1, 0.2, "snoozed")._replace(id=0))
-    assert red(found) == {"replaced-wrongly"}
+    retry = [] if is_running else [enters(0.4, "delayed", 1, 2, "retry")]
+    moves = [enters(attempts=1), claims(0.1, attempts=2), *retry, discarded(0.5, 1, 2)]
+    found.moves[0] = [move._replace(id=0) for move in moves]
+    found.moves[1] = [enters(), claims(1, attempts=1 + 2 * inherits), ends(4, attempts=1 + 2 * inherits)]
+    found.runs.append(run(0.2, 0.3, "failed")._replace(id=0))
+    assert red(found) == ({"replaced-wrongly"} if is_wrong else set())
 
 
 @pytest.mark.parametrize("kind", ["keep_last", "releasing"])

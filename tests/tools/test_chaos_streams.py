@@ -82,21 +82,22 @@ def test_a_stall_explains_the_one_run_that_it_held_up():
 
 @pytest.mark.parametrize(("second", "wrong"), [(3, 0), (1.5, 1)])
 def test_an_entry_begins_only_after_the_previous_one_of_its_key(second, wrong):
-    assert len(out_of_order([run(1, 2, 1), run(second, 5, 2)], set())) == wrong
-    assert out_of_order([run(1, 2, 1), run(second, 5, 2, key=2)], set()) == []
+    assert len(out_of_order([run(1, 2, 1), run(second, 5, 2)], {})) == wrong
+    assert out_of_order([run(1, 2, 1), run(second, 5, 2, key=2)], {}) == []
 
 
-def test_an_entry_that_failed_holds_back_those_behind_it_and_one_that_died_does_not():
+def test_an_entry_that_failed_holds_back_those_behind_it_until_it_is_discarded():
     failed = [run(1, 2, 1, failed=True), run(3, 4, 2)]
-    assert len(out_of_order(failed, set())) == 1
-    assert out_of_order(failed, {1}) == []
-    assert len(out_of_order([run(1, 2, 2), run(3, 4, 1)], set())) == 1
+    assert len(out_of_order(failed, {})) == 1
+    assert len(out_of_order(failed, {1: at(3.5)})) == 1
+    assert out_of_order(failed, {1: at(2.5)}) == []
+    assert len(out_of_order([run(1, 2, 2), run(3, 4, 1)], {})) == 1
 
 
 def test_an_entry_is_through_with_its_first_success_even_if_a_frozen_run_began_earlier():
     frozen, takeover = run(1, 9, 1), run(4, 5, 1, pid=8)
-    assert out_of_order([frozen, takeover, run(6, 7, 2, pid=8)], set()) == []
-    assert len(out_of_order([frozen, takeover, run(4.5, 7, 2, pid=9)], set())) == 1
+    assert out_of_order([frozen, takeover, run(6, 7, 2, pid=8)], {}) == []
+    assert len(out_of_order([frozen, takeover, run(4.5, 7, 2, pid=9)], {})) == 1
 
 
 def held(began, ended, low=0, high=10, *, pid=7) -> Tenure:

@@ -13,7 +13,6 @@ import pytest
 from django.db import connection
 
 from django_pgbus import task
-from django_pgbus.execution import thread_calls
 from django_pgbus.execution.executor import Requeued
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
@@ -210,13 +209,12 @@ async def shields_endless_steps(number):
         gate.set()
 
 
-def test_endless_steps_make_a_stopped_run_overdue_and_are_not_refused(pool, outcomes):  # noqa: F811
+def test_a_stopped_run_ends_beside_endless_steps_which_are_not_refused(pool, outcomes):  # noqa: F811
     job = started(pool, shields_endless_steps, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
     job.lease = SHORT_SECONDS
     hand_back(pool, job)
-    until(lambda: job in thread_calls.overdue_runs())
-    assert outcomes == []
-    submitted.set()
     until(lambda: outcomes)
+    submitted.set()
+    until(lambda: made)
     assert (type(outcomes[0]), made) == (Requeued, ["last step"])

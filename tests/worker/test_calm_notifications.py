@@ -1,4 +1,4 @@
-"""The claims that follow an uncoalesced ("calm") notification, and the format shared with older releases."""
+"""The claims that follow an uncoalesced ("calm") notification, and its format."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ def test_the_notification_of_an_older_producer_keeps_the_worker_polling(start, m
 
 
 @pytest.mark.needs_session("it listens")
-def test_an_older_worker_reads_calm_and_busy_notifications(clock):
+def test_calm_and_busy_notifications_differ_only_in_a_space(clock):
     count = wake.BURST_JOBS + 2
     with sessions() as listener:
         listener.sql(f"LISTEN {CHANNEL}")

@@ -2,19 +2,20 @@
 
 import errno
 import socket
-import time
 from types import SimpleNamespace
 
 import pytest
+from django.utils import timezone
 
 from django_pgbus import publish, task
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import subscribe
 from django_pgbus.exceptions import GiveUp
-from django_pgbus.execution import descriptors, shortages
+from django_pgbus.execution import backoff, descriptors, shortages
 from django_pgbus.execution.shortages import Shortage
 from django_pgbus.isolation import kept_sessions, thread_health
 from django_pgbus.models import DeadLetter, Delayed
+from django_pgbus.worker import exit_watch
 from django_pgbus.worker.descriptor_health import DescriptorHealth
 from django_pgbus.worker.pools import throttle as throttling
 from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED
@@ -68,26 +69,6 @@ def test_a_job_is_excused_although_an_earlier_failure_has_freed_descriptors():
     assert shortages.behind(refusal()) is Shortage.NO_DESCRIPTORS
 
 
-def test_a_lack_is_one_lack_for_as_long_as_descriptors_are_scarce(monkeypatch):
-    clock = SimpleNamespace(now=time.monotonic(), monotonic=lambda: clock.now)
-    monkeypatch.setattr(shortages, "time", clock)
-    monkeypatch.setattr(descriptors, "are_scarce", lambda min_free: True)
-    health = DescriptorHealth()
-    health.check()
-    started_at = clock.now + 0.5
-    for _ in range(5):
-        clock.now += 1
-        health.check()
-    shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
-    assert shortages.excuses(Shortage.NO_DESCRIPTORS, started_at)
-
-
-def test_an_earlier_lack_excuses_no_run(monkeypatch):
-    monkeypatch.setattr(shortages, "DEMAND_SECONDS", 0.0)
-    shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
-    assert not shortages.excuses(Shortage.NO_DESCRIPTORS, started_at=time.monotonic())
-
-
 def lack(*args):
     raise refusal()
 
@@ -126,13 +107,16 @@ async def on_entry(entry):
 
 
 @COMMITTED
-class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
+class TestOnlyTheFirstFailureIsExcused:
     @pytest.fixture(autouse=True)
     def _only_failures_show_the_lack(self, monkeypatch):
         monkeypatch.setattr(descriptors, "are_scarce", lambda min_free=descriptors.MIN_FREE: min_free > 1)
         monkeypatch.setattr(DescriptorHealth, "check", lambda self: False)
         monkeypatch.setattr(shortages, "DEMAND_SECONDS", 3600.0)
         monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 3600.0)
+
+    def make_due(self):
+        Delayed.objects.update(due_at=timezone.now())
 
     def dead_and_excused(self, queues="*"):
         run_burst(queues)
@@ -141,12 +125,17 @@ class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
     @pytest.mark.parametrize("function", [in_thread, in_coroutine, in_transaction, in_step, in_step_with_attempts])
     def test_a_task(self, function):
         function.enqueue()
-        assert self.dead_and_excused() == (1, 0)
+        assert self.dead_and_excused() == (0, 1)
+        self.make_due()
         function.enqueue()
         assert self.dead_and_excused() == (1, 1)
 
+    def test_an_uncounted_retry_for_another_shortage_leaves_the_excuse(self):
+        in_thread.enqueue()
+        execute("UPDATE pgbus_messages SET errors = %s", ['[{"shortages": 1, "shortage": "disk_full"}]'])
+        assert self.dead_and_excused() == (0, 1)
+
     def test_a_warning_names_the_job_that_is_excused(self, caplog):
-        shortages.note_lack_of_descriptors()
         in_thread.enqueue()
         assert self.dead_and_excused() == (0, 1)
         assert any("in_thread" in record.getMessage() for record in caplog.records if record.levelname == "WARNING")
@@ -155,17 +144,21 @@ class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
         subscribe("files.opened", max_attempts=1)(on_event)
         subscriptions.declare_at_start()
         publish("files.opened")
-        assert self.dead_and_excused("@*") == (1, 0)
+        assert self.dead_and_excused("@*") == (0, 1)
+        self.make_due()
         publish("files.opened")
         assert self.dead_and_excused("@*") == (1, 1)
 
     @pytest.mark.parametrize(("handler", "transactional"), [(on_event, False), (on_event, True), (on_entry, False)])
-    def test_a_stream_handler(self, handler, transactional):
+    def test_a_stream_handler_even_in_another_worker(self, monkeypatch, handler, transactional):
+        monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (3600.0,))
         a_stream(entries=2)
         a_group(handler, max_attempts=1, transactional=transactional)
-        with a_worker(**ALL_STREAMS):
-            until(lambda: execute("SELECT FROM pgbus_stream_groups WHERE backoff_since IS NOT NULL"))
-        assert [(entry.position, entry.status) for entry in failed()] == [(1, "dead")]
+        for dead in ([], [(1, "dead")]):
+            with a_worker(**ALL_STREAMS):
+                until(lambda: execute("SELECT FROM pgbus_stream_groups WHERE backoff_until > now()"))
+            assert [(entry.position, entry.status) for entry in failed()] == dead
+            execute("UPDATE pgbus_stream_groups SET backoff_until = now()")
 
 
 @pytest.mark.parametrize(("running", "room"), [(100, -50), (1, None)])
@@ -205,6 +198,18 @@ def test_a_process_near_its_limit_claims_until_a_job_lacks_a_descriptor(monkeypa
     shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
     health.check()
     assert health.are_scarce
+
+
+@COMMITTED
+def test_a_failure_stops_the_claims_without_waiting_for_the_next_check(monkeypatch):
+    """Otherwise the job's only excuse could be spent in the same process."""
+    monkeypatch.setattr(exit_watch, "MAX_CHECK_INTERVAL_SECONDS", 3600.0)
+    monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 3600.0)
+    monkeypatch.setattr(descriptors, "are_scarce", lambda *_: True)
+    monkeypatch.setattr(thread_health, "START_PATIENCE_SECONDS", 0.0)
+    in_thread.enqueue()
+    with a_worker() as running:
+        until(lambda: running.code is not None)
 
 
 @COMMITTED

@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from asgiref.sync import async_to_sync, sync_to_async
+from asgiref.sync import SyncToAsync, async_to_sync, sync_to_async
 from django.db import connection
 
 from django_pgbus import signals, task
@@ -205,6 +205,113 @@ def test_the_later_calls_of_a_failed_runs_reader_are_not_refused(pool, outcomes,
     client.messages.put(2)
     until(lambda: len(client.received) == 2 or client.reader.done())
     assert client.received == ["no query", 2]
+
+
+@COMMITTED
+@WAYS
+@pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
+def test_a_failed_run_ends_beside_a_reader_whose_calls_end(
+    pool,  # noqa: F811
+    outcomes,  # noqa: F811
+    reported,
+    monkeypatch,
+    function,
+    way,
+    holds_key,
+):
+    monkeypatch.setattr(thread_calls, "LEASES_AFTER_FAILURE", SHORT_SECONDS / LONG_SECONDS)
+    client.way = way
+    job = started(pool, function, holds_key=holds_key, lease=LONG_SECONDS)
+    assert client.is_reading.wait(TIMEOUT_SECONDS)
+    if function is is_cancelled:
+        job.hand_back = True
+        pool.cancel(job)
+    until(lambda: job in thread_calls._waiting_runs)
+    let_pass(pool, SHORT_SECONDS * 3)
+    assert outcomes == []
+
+    client.messages.put("no query")
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    assert reported == (["Client.receive() from Client.read()"] if holds_key else [])
+    client.messages.put(2)
+    until(lambda: len(client.received) == 2 or client.reader.done())
+    assert client.received == ["no query", 2]
+
+
+@task(timeout=SHORT_SECONDS * 3)
+async def leaves_a_queued_call(number):
+    async def write():
+        call = asyncio.to_thread if client.way == "to_thread" else lambda *call: sync_to_async(call[0])(*call[1:])
+        client.received.append(await call(query, 1))
+
+    client.reader = asyncio.create_task(write())
+    await asyncio.sleep(0)
+    client.is_reading.set()
+    if client.ending == "failure":
+        raise ValueError
+    if client.ending != "return":
+        await asyncio.Event().wait()
+
+
+@COMMITTED
+@pytest.mark.parametrize("holds_key", [True, False])
+@pytest.mark.parametrize("way", ["to_thread", "sync_to_async"])
+@pytest.mark.parametrize("ending", ["return", "failure", "timeout", "cancel"])
+def test_a_live_tasks_queued_call_runs_in_this_process(pool, outcomes, monkeypatch, ending, way, holds_key):  # noqa: F811
+    monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS * 5)
+    client.way, client.ending = way, ending
+    pool.event_loop.start().set_default_executor(client.executor)
+    is_thread_free = threading.Event()
+    executor = client.executor if way == "to_thread" else SyncToAsync.single_thread_executor
+    executor.submit(is_thread_free.wait, TIMEOUT_SECONDS)
+    try:
+        job = started(pool, leaves_a_queued_call, holds_key=holds_key)
+        assert client.is_reading.wait(TIMEOUT_SECONDS)
+        if ending == "cancel":
+            job.hand_back = True
+            pool.cancel(job)
+        let_pass(pool, SHORT_SECONDS * 10)
+        assert (thread_calls.overdue_runs(), pool.executor._watch.stuck()) == ([], {})
+        if holds_key and way == "sync_to_async":
+            assert outcomes == []
+    finally:
+        is_thread_free.set()
+    until(lambda: outcomes and client.reader.done())
+    assert client.received == [1]
+
+
+def test_a_timeout_does_not_make_a_call_hang_that_is_shorter_than_a_lease(pool, monkeypatch):  # noqa: F811
+    monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS * 3)
+    job = started(pool, times_out, lease=LONG_SECONDS)
+    until(lambda: job in thread_calls._waiting_runs)
+    let_pass(pool, SHORT_SECONDS * 6)
+    assert thread_calls.overdue_runs() == []
+
+
+@task
+async def gathers(number):
+    are_submitted = threading.Event()
+
+    def stop_the_job():
+        are_submitted.wait(TIMEOUT_SECONDS)
+        scope.current().stop()
+        client.is_reading.set()
+
+    calls = asyncio.gather(asyncio.to_thread(stop_the_job), asyncio.to_thread(client.received.append, "second"))
+    await asyncio.sleep(0)
+    are_submitted.set()
+    client.is_reading.wait(TIMEOUT_SECONDS)
+    time.sleep(SHORT_SECONDS)  # noqa: ASYNC251  (The thread reaches the second call while the loop is busy.)
+    calls.cancel()
+    await calls
+
+
+def test_a_queued_call_is_dropped_although_the_cancellation_reaches_its_task_late(pool, outcomes):  # noqa: F811
+    pool.event_loop.start().set_default_executor(client.executor)
+    started(pool, gathers)
+    until(lambda: outcomes)
+    client.executor.submit(int).result(TIMEOUT_SECONDS)
+    assert client.received == []
 
 
 @task(timeout=SHORT_SECONDS)

@@ -202,7 +202,7 @@ def test_a_redriven_workflow_that_succeeds_enqueues_nothing():
     assert (purge_archive(), refunds(), Compensation.objects.count()) == (1, [], 0)
 
 
-def test_the_sweep_finds_a_cancel_by_an_older_release():
+def test_the_sweep_finds_a_cancel_that_left_its_compensations():
     job = start(order)
     operation_sql.DISCARD_DELAYED.rows(ids=[int(job.id)])
     age_everything()

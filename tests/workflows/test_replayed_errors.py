@@ -23,7 +23,7 @@ from django_pgbus import workflows
 from django_pgbus.exceptions import WorkflowError
 from django_pgbus.formats.payload import decode_result
 from django_pgbus.reporting.job import read_job
-from django_pgbus.workflows.errors import error_from_value, error_to_value
+from django_pgbus.workflows.errors import error_from_value, error_to_value, without_details
 from django_pgbus.workflows.run import encode_value
 from tests.workflows.scripted import effects, error_classes, run_to_end, write_effect
 
@@ -203,17 +203,60 @@ def test_the_admin_shows_only_the_summary():
     assert ("classes" in step.value, "details" in step.value, "unstored" in str(step.value)) == (True, False, False)
 
 
-@pytest.mark.parametrize(
-    "first",
-    [FileNotFoundError(2, "No such file", "a"), ValidationError({"a": ["b"]}), ExceptionGroup("g", [KeyError(1)])],
-    ids=lambda error: type(error).__name__,
-)
-def test_the_summary_that_older_releases_store_and_read_is_enough(first):
-    summary = {key: value for key, value in error_to_value(first).items() if key != "details"}
+def test_an_error_is_stored_once():
+    value = error_to_value(Failure("declined", code=402))
 
+    assert value.keys() == {"classes", "details"}
+    assert without_details(value) == {"args": ["declined"], "attributes": {"code": 402}, "classes": value["classes"]}
+
+
+@pytest.mark.parametrize(
+    ("error", "shown"),
+    [
+        (ValidationError("Not %(n)s", "odd", {"n": 7, "value": SECRET}), "Not 7"),
+        (ValidationError({"name": ["Too long"], "password": ["Too short"]}), "Too short"),
+        (ValidationError({"api_key": [f"{SECRET} is unknown"]}), "ValidationError"),
+        (ExceptionGroup("g", [Failure("declined", reply=Failure(SECRET))]), "declined"),
+    ],
+    ids=["params", "fields", "secret field", "group"],
+)
+def test_the_summary_shows_the_message_without_attached_values(error, shown):
+    summary = str(without_details(error_to_value(error)))
+
+    assert (shown in summary, SECRET in summary) == (True, False)
+
+
+STORED_SUMMARIES = [
+    (
+        FileNotFoundError(2, "No such file", "a"),
+        {
+            "args": [2, "No such file"],
+            "attributes": {"errno": 2, "strerror": "No such file", "filename": "a"},
+            "classes": ["builtins:FileNotFoundError"],
+        },
+    ),
+    (
+        ValidationError({"a": ["b"]}),
+        {"messages": {"a": ["b"]}, "code": None, "classes": ["django.core.exceptions:ValidationError"]},
+    ),
+    (
+        ExceptionGroup("g", [KeyError(1)]),
+        {
+            "message": "g",
+            "group": [{"args": [1], "attributes": {}, "classes": ["builtins:KeyError"]}],
+            "classes": ["builtins:ExceptionGroup"],
+        },
+    ),
+]
+
+
+@pytest.mark.parametrize(("first", "summary"), STORED_SUMMARIES, ids=["attributes", "validation", "group"])
+def test_a_stored_summary_is_replayed_and_shown(first, summary):
     error = error_from_value(summary)
 
     assert (type(error), str(error)) == (type(first), str(first))
+    assert without_details(summary) == summary
+    assert without_details({**error_to_value(first), **summary}) == summary
 
 
 def test_a_database_error_keeps_its_diagnostics():
@@ -223,3 +266,7 @@ def test_a_database_error_keeps_its_diagnostics():
     cause = replayed(raised.value).__cause__
     assert (cause.diag.constraint_name, cause.diag.sqlstate, cause.sqlstate) == ("one_seat", "23505", "23505")
     assert cause.diag.column_name is None
+
+
+def test_the_summary_of_a_validation_error_has_its_one_message_as_it_is():
+    assert without_details(error_to_value(ValidationError("Too late.")))["messages"] == "Too late."

@@ -157,7 +157,7 @@ def test_a_public_job_receives_for_the_tenant_that_it_selects():
     assert result(id) == "acme"
 
 
-def test_a_wait_of_0_4_0_gets_only_the_message_of_its_tenant():
+def test_a_wait_stored_without_a_tenant_gets_only_the_message_of_its_tenant():
     acme, globex = waits_in("acme"), waits_in("globex")
     StoredStep.objects.update(tenant=None)
     send_from("globex")

@@ -14,7 +14,7 @@ from django.db import connection, transaction
 
 from tests.processes.support.harness import RunWorker, execute
 from tests.processes.support.server import Server
-from tools.chaos import bystanders, events, records, schedules, tables, usage
+from tools.chaos import bystanders, events, key_order, records, repairs, schedules, tables, usage
 from tools.chaos.causes import RESTARTS, Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
@@ -33,10 +33,11 @@ from tools.chaos.workflows import checks as workflow_checks
 from tools.chaos.workflows import reading, sending
 from tools.chaos.workflows import tables as workflow_tables
 
-# A dead order is open, because the operator will redrive or discard it.
+# A dead order or ordered job is open, because an operator will redrive or discard it.
 OPEN: Final = f"""
     SELECT (SELECT count(*) FROM pgbus_messages) + (SELECT count(*) FROM pgbus_delayed)
          + (SELECT count(*) FROM pgbus_blocked_executions) + ({order_tables.COUNT_DEAD_ORDERS})
+         + (SELECT count(*) FROM ({repairs.HALTING_JOBS}) AS halting)
 """
 BACKLOG: Final = 600  # jobs: producers slow down
 WHOLE_DECK_FROM: Final = 300.0  # seconds: a run so long goes on until each fault has happened
@@ -111,10 +112,12 @@ class Chaos:
         sampler = Sampler(self.server.postgres.dsn, self.fleet.children, self.starved.append)
         producers = self._producers()
         everybody = [*producers, *self.streams.producers]
-        # These go on after the producers have stopped, because waiting workflows depend on them.
+        # These go on after the producers have stopped, because waiting workflows and halted keys depend on them.
         attendants: list[Sender] = [sending.Messenger(self.plan.seed, self.server.settings)]
         if "orders" in self.plan.kinds:
             attendants.append(order_sending.Operator(self.plan.seed, self.server.settings))
+        if {"ordered", "streams"} & set(self.plan.kinds):
+            attendants.append(repairs.Repairer(self.plan.seed, self.server.settings))
         try:
             self.fleet.begin()
             sampler.start()
@@ -269,7 +272,7 @@ class Chaos:
         if self.plan.seconds >= WHOLE_DECK_FROM and self.plan.kinds == DEFAULT_KINDS:
             found.wrong["bystanders"] += bystanders.untested(silences)
         found.seen = seen.seen() | usage.summary(seen) | {"jobs of killed children": len(victims(seen))}
-        found.seen |= bystanders.summary(silences, waits)
+        found.seen |= key_order.situations(seen) | bystanders.summary(silences, waits)
 
 
 def _end(producers: Iterable[Sender]) -> None:

@@ -13,7 +13,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
-from tools.chaos import control_checks, steps, usage
+from tools.chaos import control_checks, key_order, steps, usage
 from tools.chaos.causes import KILLS, LOSSES, STOPS, Causes
 from tools.chaos.records import Ending, Move, Records, Run
 from tools.chaos.resources import connections_leaked, memory_grown
@@ -91,7 +91,11 @@ def two_alive(records: Records) -> Iterator[str]:
     """Yield each pair of jobs of one `until_executed` key that were there at once."""
     lives: dict[str, list[tuple[datetime, datetime | None, int]]] = defaultdict(list)
     for id, sent in records.sent.items():
-        if sent.key is not None and sent.kind != "keep_last" and (moves := records.moves.get(id)):
+        if (
+            sent.key is not None
+            and sent.kind not in {"keep_last", "debounced", "ordered"}
+            and (moves := records.moves.get(id))
+        ):
             ended = next((move.at for move in moves if move.place in {"archive", "dead"}), None)
             lives[sent.key].append((moves[0].at, ended, id))
     for key, of_key in lives.items():
@@ -186,10 +190,13 @@ CHECKS: Final[dict[str, Callable[[Records], Iterator[str]]]] = {
     "rate-unused": usage.rate_unused,
     "slot-idle": usage.slot_idle,
     "rate-attempts": control_checks.rate_attempts,
-    "debounce-lost": control_checks.debounce_lost,
     "debounce-early": control_checks.debounce_early,
     "replaced-wrongly": control_checks.replaced_wrongly,
     "replaced-lost": control_checks.replaced_lost,
+    "order": key_order.order,
+    "halted": key_order.halted,
+    "older-after-newer": key_order.older_after_newer,
+    "call-lost": key_order.call_lost,
 }
 
 

@@ -9,14 +9,15 @@ A start is recorded slightly after it happens, so `started_late` and `over_the_r
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import Final, NamedTuple
 
 from tools.chaos.causes import FREEZES, KILLS, LOSSES, RESTARTS, STOPS, Causes
-from tools.chaos.records import Call, Move, Records, Run
+from tools.chaos.key_order import NEVER
+from tools.chaos.records import Move, Records, Run
 from tools.chaos.steps import DEAF, HEARD
 from tools.chaos.victims import victims
 
@@ -158,46 +159,41 @@ def rate_attempts(records: Records) -> Iterator[str]:
                 yield f"#{id}: delivery {claim.delivery} did not run, but counts as attempt {after.attempts}"
 
 
-def debounce_lost(records: Records) -> Iterator[str]:
-    """
-    Yield each debounced job that did not run with the arguments of its last committed call, after that call.
-
-    Every call belongs to a job, so this includes the last call of each key.
-    """
-    runs = records.runs_of()
-    for id, calls in _calls_by_job(records).items():
-        last = calls[-1]
-        if len(keys := {call.key for call in calls}) > 1:
-            yield f"#{id} merged calls with different keys: {sorted(keys)}"
-        if not any(run.outcome == "succeeded" and run.argument == last.argument for run in runs.get(id, [])):
-            yield f"{last.key}: no run of #{id} succeeded with {last.argument}, the argument of its last call"
-        for run in runs.get(id, []):
-            if run.began < last.at or run.argument not in {last.argument, None}:
-                yield f"#{id} ran with {run.argument} at {run.began}, but was called with {last.argument} at {last.at}"
-
-
 def debounce_early(records: Records) -> Iterator[str]:
-    """Yield each debounced job that left the delayed table before `wait` or `at_most` had passed."""
-    for id, calls in _calls_by_job(records).items():
-        due = min(calls[-1].since + WAIT, calls[0].since + AT_MOST)
-        ready = next((move.at for move in records.moves.get(id, []) if move.place == "line"), None)
-        if ready is not None and ready < due:
-            yield f"#{id} was due at {due} or later, but was ready at {ready}"
+    """
+    Yield each debounced job that started before `wait` had passed since its call, or `at_most` since one that it replaced.
+
+    A replaced call whose own wait was over before the next call also makes the job due.
+    """
+    runs, replaced = records.runs_of(), records.replaced()
+    calls = {call.id: call for call in records.calls if records.sent[call.id].kind == "debounced"}
+    for id in calls.keys() & runs.keys():
+        merged = [id]
+        for job in merged:  # The list grows, because a replaced job may have replaced others.
+            merged += replaced.get(job, [])
+        burst = [calls[job] for job in sorted(merged) if job in calls]
+        dues = [calls[id].since + WAIT, *(call.since + AT_MOST for call in burst)]
+        dues += [one.since + WAIT for one, later in pairwise(burst) if one.since + WAIT <= (later.committed or NEVER)]
+        if runs[id][0].began < min(dues):
+            yield f"#{id} was due at {min(dues)} or later, but started at {runs[id][0].began}"
 
 
 def replaced_wrongly(records: Records) -> Iterator[str]:
-    """Yield each replaced job that had to be kept, or whose successor is not a newer job of its key."""
-    runs = records.runs_of()
+    """Yield each replaced job that had to be kept, or whose successor is no newer job of its key or lacks its attempts."""
+    ran = {(run.id, run.delivery) for run in records.runs}
     for id, successor in records.successors.items():
         sent = records.sent.get(id)
-        if sent is None or sent.kind != "keep_last":
-            yield f"#{id} was replaced, but its task does not have keep_last"
+        *_, before, archived = records.moves[id]
+        if sent is None or sent.kind not in {"keep_last", "debounced"}:
+            yield f"#{id} was replaced, but its task has neither keep_last nor debounce"
         elif sent.batch is not None:
             yield f"#{id} was replaced, but belongs to batch {sent.batch}"
-        elif id in runs:
-            yield f"#{id} was replaced, but started at {runs[id][0].began}"
+        elif before.leased and (id, before.delivery) in ran:
+            yield f"#{id} was replaced at {archived.at}, but ran under that claim"
         elif successor <= id or successor not in records.sent or records.sent[successor].key != sent.key:
             yield f"#{id} was replaced by #{successor}, which is not a newer job of {sent.key}"
+        elif all(move.attempts < archived.attempts for move in records.moves[successor]):
+            yield f"#{id} was replaced by #{successor}, which did not inherit its {archived.attempts} attempts"
 
 
 def replaced_lost(records: Records) -> Iterator[str]:
@@ -208,13 +204,6 @@ def replaced_lost(records: Records) -> Iterator[str]:
         ran = any(run.outcome == "succeeded" and run.began > at for run in runs.get(successor, []))
         if not ran and successor not in records.successors:
             yield f"#{id} was replaced by #{successor} at {at}, but no later run of that job succeeded"
-
-
-def _calls_by_job(records: Records) -> dict[int, list[Call]]:
-    calls = defaultdict(list)
-    for call in records.calls:
-        calls[call.id].append(call)
-    return calls
 
 
 def _claim(records: Records, run: Run) -> Move | None:

@@ -1,4 +1,4 @@
-"""The tasks whose jobs are cancelled, expire, are rate-limited, debounced or replaced, or release their slots."""
+"""The tasks whose jobs are cancelled, expire, are rate-limited, ordered, debounced or replaced, or release their slots."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 
 from django_pgbus import (
+    GiveUp,
     JobCancelled,
     Snooze,
     debounce,
@@ -26,6 +27,7 @@ from tools.chaos.tasks import MOST, Expected, Run, _sleep, limit_key, unique_key
 
 FAILS: Final = 0.25  # the share of runs that fail, so that retries meet cancellations, deadlines and rate limits
 SNOOZES: Final = 0.1
+GIVES_UP: Final = 0.1  # the share of the runs of ordered jobs that halt their key
 
 
 def _retry_delay(exception: BaseException, result: Any) -> float:
@@ -105,11 +107,16 @@ async def cancelled_async(context: Any, seconds: float) -> None:
 
 
 def _run_timed(
-    kind: str, context: Any, seconds: float, limited: str | None = None, argument: str | None = None
+    kind: str,
+    context: Any,
+    seconds: float,
+    limited: str | None = None,
+    only: str | None = None,
+    argument: str | None = None,
 ) -> None:
     """Run, and record how long it took to record the start. That includes connecting and waiting for a restart."""
     started = time.monotonic()
-    run = Run(kind, context, limited, 2 if limited else None, None).begin()
+    run = Run(kind, context, limited, 2 if limited else None, only).begin()
     note(LAG, time.monotonic() - started, argument, run.token)
     _sleep(seconds)
     _finish(run)
@@ -148,7 +155,7 @@ def rate_busy(context: Any, seconds: float) -> None:
 @debounce(key=_first, wait=WAIT, at_most=AT_MOST)
 @chaos_task
 def debounced(context: Any, key: str, argument: str, seconds: float) -> None:
-    _run_timed("debounced", context, seconds, argument=argument)
+    _run_timed("debounced", context, seconds, only=key, argument=argument)
 
 
 def _work(run: Run, seconds: float) -> None:
@@ -159,15 +166,25 @@ def _work(run: Run, seconds: float) -> None:
 
 @ensures_uniqueness(key=_first, strategy="while_executing", on_conflict="keep_last")
 @chaos_task
-def keep_last(context: Any, only: str, seconds: float) -> None:
-    _work(Run("keep_last", context, None, None, only), seconds)
+def keep_last(context: Any, only: str, argument: str, seconds: float) -> None:
+    _run_timed("keep_last", context, seconds, only=only, argument=argument)
 
 
 @ensures_uniqueness(key=unique_key, strategy="while_executing", on_conflict="keep_last")
 @limits_concurrency(to=2, key=limit_key, on_retry="release")
 @chaos_task
-def keep_last_releasing(context: Any, limited: str, only: str, seconds: float) -> None:
-    _work(Run("keep_last", context, limited, 2, only), seconds)
+def keep_last_releasing(context: Any, limited: str, only: str, argument: str, seconds: float) -> None:
+    _run_timed("keep_last", context, seconds, limited, only, argument)
+
+
+@limits_concurrency(to=1, key=limit_key, ordered=True)
+@chaos_task
+def ordered(context: Any, limited: str, seconds: float) -> None:
+    run = Run("ordered", context, limited, 1, None)
+    if random.random() < GIVES_UP:
+        run.begin().end("failed")
+        raise GiveUp("As planned.")
+    _work(run, seconds)
 
 
 @limits_concurrency(to=2, key=limit_key, on_retry="release")

@@ -18,7 +18,7 @@ from django_pgbus import Batch, cancel, enqueue_many, publish_many
 from tools.chaos import batches, control_tasks, event_handlers, events, schedules, tasks
 from tools.chaos.orders import sending as order_sending
 from tools.chaos.sender import Sender
-from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, NOT_STARTED, SENT
+from tools.chaos.tables import CALLED, CALLS_COMMITTED, CANCELLED, DEADLINE, HAS_STARTED, NOT_STARTED, SENT
 from tools.chaos.workflows import sending
 
 QUEUES: Final = ("default", "mail", "reports")
@@ -50,6 +50,7 @@ KINDS: Final[dict[str, int]] = {
     "debounced": 8,
     "keep_last": 4,
     "releasing": 2,
+    "ordered": 3,
     "workflows": 6,
     "chains": 3,
     "orders": 3,
@@ -64,6 +65,7 @@ BACKLOG_JOBS: Final = 400  # of 0.3 s each, which keep all threads busy for five
 BACKLOG_EVERY: Final = 15.0  # seconds
 DEBOUNCE_KEYS: Final = 2  # few, so that calls are merged and producers contend for a key
 KEEP_LAST_KEYS: Final = 3  # of each task
+ORDERED_KEYS: Final = 2  # of each producer
 START_PATIENCE: Final = 0.6  # seconds that a producer waits for the start of a job that it will cancel
 AGAIN: Final = 0.15  # of the events are published once more
 
@@ -293,13 +295,14 @@ class Producer(Sender):
             self.tried[kind] += count
 
     def send_debounced(self) -> None:
-        """Call the debounced task, keep its job locked for a moment, and sometimes roll the call back."""
+        """Call the debounced task, commit a moment later, and sometimes roll the call back."""
         key, argument = f"debounce-{self.random.randrange(DEBOUNCE_KEYS)}", f"{self.random.getrandbits(64):x}"
         with transaction.atomic():
-            id = self._send("debounced", control_tasks.debounced, key, argument, self._seconds(0.0, 0.5))
+            id = self._send("debounced", control_tasks.debounced, key, argument, self._seconds(0.0, 0.5), key=key)
             _execute(CALLED, [id, key, argument])
             self.stopping.wait(self._seconds())
             transaction.set_rollback(self.random.random() < 0.15)
+        _execute(CALLS_COMMITTED, [[argument]])
 
     def send_keep_last(self) -> None:
         """Enqueue several jobs of one key, sometimes with one in a batch. Commit late, or sometimes roll back."""
@@ -307,9 +310,12 @@ class Producer(Sender):
             ((control_tasks.keep_last,), (control_tasks.keep_last_releasing, "limit-keep-last"))
         )
         only = f"only-{task.func.__name__}-{self.random.randrange(KEEP_LAST_KEYS)}"
+        arguments: list[str] = []
 
         def send(batch: int | None = None) -> None:
-            self._send("keep_last", task, *limit, only, self._seconds(0.0, 0.3), key=only, batch=batch)
+            arguments.append(argument := f"{self.random.getrandbits(64):x}")
+            id = self._send("keep_last", task, *limit, only, argument, self._seconds(0.0, 0.3), key=only, batch=batch)
+            _execute(CALLED, [id, only, argument])
 
         with transaction.atomic():
             send()
@@ -320,12 +326,19 @@ class Producer(Sender):
                 send()
             self.stopping.wait(self._seconds())
             transaction.set_rollback(self.random.random() < 0.15)
+        _execute(CALLS_COMMITTED, [arguments])
 
     def send_releasing(self) -> None:
         """Enqueue more jobs than slots, so that a retry can find its slot taken."""
         with transaction.atomic():
             for _ in range(self.random.randint(3, 6)):
                 self._send("releasing", control_tasks.releasing, "limit-releasing", self._seconds(0.0, 0.3))
+
+    def send_ordered(self) -> None:
+        """Enqueue several jobs of a key that no other producer uses, so that their order is certain."""
+        key = f"ordered-{self.name}-{self.random.randrange(ORDERED_KEYS)}"
+        for _ in range(self.random.randint(2, 4)):
+            self._send("ordered", control_tasks.ordered, key, self._seconds(), key=key)
 
     def send_workflows(self) -> None:
         sending.send_workflow(self.random)

@@ -108,13 +108,24 @@ class Deadline(NamedTuple):
 
 
 class Call(NamedTuple):
-    """A committed call of the debounced task, made between `since` and `at`, and the job that it was merged into."""
+    """
+    A committed call of a task with `debounce` or `keep_last`, made between `since` and `at`, and the id that it returned.
+
+    `committed` is a time after its commit, or None if the producer lost its connection first.
+    """
 
     id: int
     key: str
     argument: str
     since: datetime
     at: datetime
+    committed: datetime | None = None
+
+    def precedes(self, other: Call) -> bool:
+        """Return whether this call is certainly the older one. Calls in overlapping transactions have no order."""
+        if self.since == other.since:  # They share a transaction.
+            return self.at < other.at
+        return self.committed is not None and self.committed < other.since
 
 
 @dataclass(slots=True, kw_only=True)
@@ -152,6 +163,13 @@ class Records:
     def cancelled(self) -> dict[int, datetime]:
         """Return the time of each job's first accepted cancellation."""
         return {cancel.id: cancel.at for cancel in reversed(self.cancels) if cancel.accepted}
+
+    def replaced(self) -> dict[int, list[int]]:
+        """Return the jobs that each successor has replaced."""
+        found = defaultdict(list)
+        for id, successor in self.successors.items():
+            found[successor].append(id)
+        return found
 
     def runs_of(self) -> dict[int, list[Run]]:
         """Return the runs of each job in the order of their deliveries."""
@@ -192,7 +210,7 @@ class Records:
             "cancelled while running": sum(run.outcome == "cancelled" for run in self.runs),
             "expired": sum(after.reason == "expired" for _, after in steps),
             "waits for a rate limit": sum(before.reason == "rate" for before, _ in steps),
-            "merged calls": len(self.calls) - len({call.id for call in self.calls}),
+            "merged calls": sum(call.id in self.successors for call in self.calls),
             "replaced jobs": len(self.successors),
             "retries that released a slot": sum(
                 run.kind == "releasing" and run.outcome == "failed" for run in self.runs
@@ -253,7 +271,10 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         of_batches=len(members),
         cancels=[Cancel(*row) for row in execute("SELECT id, accepted, at FROM chaos_cancels ORDER BY at")],
         deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},
-        calls=[Call(*row) for row in execute("SELECT id, key, argument, since, at FROM chaos_calls ORDER BY call")],
+        calls=[
+            Call(*row)
+            for row in execute("SELECT id, key, argument, since, at, committed FROM chaos_calls ORDER BY call")
+        ],
         unreleased=[f"#{id} still held {key}" for id, key in execute("SELECT id, key FROM chaos_unreleased")],
         successors=dict(execute(SUCCESSORS)),
         finished_steps=set(execute(FINISHED_STEPS)),

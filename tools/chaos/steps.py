@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import Final
 
@@ -24,10 +24,18 @@ def _is_redrive(before: Move, after: Move) -> bool:
     return before.place == "dead" and after.place != "archive"
 
 
+def _last_inheritances(records: Records) -> dict[int, datetime]:
+    """Return when each successor last replaced a job. Until then, it can inherit attempts and a claim."""
+    return {successor: max(records.moves[id][-1].at for id in ids) for successor, ids in records.replaced().items()}
+
+
 def deliveries(records: Records) -> Iterator[str]:
     """Yield each move at which a delivery number fell, rose twice or changed otherwise than the move allows."""
+    inherited_at = _last_inheritances(records)
     for before, after in _steps(records):
         risen = after.delivery - before.delivery
+        if after.leased and before.at < inherited_at.get(after.id, before.at) and risen >= int(not before.leased):
+            continue
         if after.leased:
             allowed = {1}
             if before.leased:
@@ -52,8 +60,11 @@ def attempts(records: Records) -> Iterator[str]:
     """
     outcomes = {(run.id, run.delivery): run.outcome for run in records.runs}
     outcomes |= dict.fromkeys(victims(records), "failed")
+    inherited_at = _last_inheritances(records)
     for before, after in _steps(records):
         counted = after.attempts - before.attempts
+        if before.at < inherited_at.get(after.id, before.at) and counted >= int(after.leased and not before.leased):
+            continue
         if after.leased:
             allowed = {1}
         elif _is_redrive(before, after):
@@ -141,7 +152,7 @@ def suspects(records: Records) -> Iterator[str]:
     """
     causes, pids = Causes(records.faults, records.runs), records.worker_pids()
     for before, after in _steps(records) if records.children else ():
-        if not before.leased or after.place != "line" or (pid := pids.get(before.worker)) is None:
+        if not before.leased or after.place != "line" or after.leased or (pid := pids.get(before.worker)) is None:
             continue
         is_blamed = after.suspect > before.suspect or after.attempts == before.attempts
         if is_blamed and not causes.any(KILLS | STOPS | LOSSES | SILENCES, pid, before.at - LATE, after.at):

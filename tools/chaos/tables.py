@@ -92,7 +92,8 @@ CREATE: Final = (
         key text NOT NULL,
         argument text NOT NULL,
         since timestamptz NOT NULL DEFAULT now(),
-        at timestamptz NOT NULL DEFAULT clock_timestamp()
+        at timestamptz NOT NULL DEFAULT clock_timestamp(),
+        committed timestamptz
     );
     -- A cancelled job whose lease expired is archived instead of requeued. Its run is no longer active from then on.
     CREATE TABLE chaos_lapsed_cancels (id bigint PRIMARY KEY);
@@ -153,6 +154,7 @@ DEADLINE: Final = """
     INSERT INTO chaos_deadlines (id, earliest, latest)
     VALUES (%(id)s::bigint, now() + %(after)s::interval, clock_timestamp() + %(after)s::interval)
 """
+CALLS_COMMITTED: Final = "UPDATE chaos_calls SET committed = clock_timestamp() WHERE argument = ANY (%s::text[])"
 # A cancelled job is not requeued when its process dies, so no delivery number ends a run that never recorded its end.
 END_CANCELLED_RUNS: Final = """
     INSERT INTO chaos_deliveries (id, delivery, at)

@@ -74,7 +74,7 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
     ids_to_cancel = [id for id in ids if id not in already_forced]
     # With `recover`, a job whose lease has expired is archived at once. The result lists the archived jobs as
     # `settled`, the running jobs that were only asked to stop as `marked`, and those that had already ended as `gone`.
-    result = operations.cancel(ids_to_cancel, force=force, recover=True)
+    result = operations.cancel(ids_to_cancel, force=force, recover=True, merged_calls=not terms.bulk)
     with_unresponsive_worker = abandoned_ids(result.marked)
 
     yield CANCELLED, result.settled

@@ -6,18 +6,21 @@ Retry: put dead letters back in their queues, with the same ids.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from django.utils.translation import gettext, ngettext_lazy
+from django.utils.translation import gettext, ngettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs.base import Effect, JobAction, Outcome, Terms
 from django_pgbus.actions.jobs.run_now import RUN_NOW, run_now, run_now_notes
+from django_pgbus.concurrency.policy import OrderedLimit
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached, Refusal
+from django_pgbus.limits.newest.reading import superseded
 from django_pgbus.postgres.keys import stored
-from django_pgbus.reporting import key_masking
+from django_pgbus.reporting import formatting, key_masking
 from django_pgbus.tasks import redriving
 
 MAX_KEY_CHARACTERS: Final = 200
@@ -57,12 +60,43 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield LEFT_ITS_BATCH, redriven.members
 
     masked_names = key_masking.names_of(sorted(redriven.refused)) if redriven.refused else {}
+    halting_ids = _halting(redriven.refused)
     for id, refusal in redriven.refused.items():
-        yield _describe_refusal(refusal, masked_names), [id]
+        reason = _describe_refusal(refusal, masked_names)
+        if id in halting_ids:  # The job that has the uniqueness key may wait behind this one, and so never free it.
+            text = gettext(
+                "%(reason)s. It still halts its concurrency key: discard it with Cancel (pgbus cancel %(id)s) to let the "
+                "later jobs run, or cancel the other job and retry again"
+            )
+            reason = text % {"reason": reason, "id": id}
+        yield reason, [id]
     for id, workflow_id in redriven.skipped.items():
         text = gettext("its workflow %(id)s has ended or moved on; to run it anyway, retry it on its own")
         yield text % {"id": workflow_id}, [id]
     yield NO_LONGER_DEAD, set(ids).difference(redriven.ids, redriven.refused, redriven.skipped)
+
+
+def _halting(ids: Collection[int]) -> set[int]:
+    """Return those of the dead letters that halt their concurrency keys."""
+    stored_rules = key_masking.job_columns(ids, "id", "constraints")
+    limits = {id: constraints.parse_or_empty(text).get(OrderedLimit) for id, text in stored_rules}
+    return {id for id, limit in limits.items() if limit and limit.halts}
+
+
+def superseded_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
+    """Return a warning if newer jobs of their keys have gone ahead of some of these dead letters."""
+    newer_by_id = superseded(ids)
+    if not newer_by_id:
+        return []
+    id = min(newer_by_id)
+    text = ngettext(
+        "Job %(id)s was superseded by job %(newer)s, a newer call with the same key. A retry runs the old arguments, "
+        "and may undo the newer job's work.",
+        "%(number)s jobs were superseded by newer calls with the same key, such as job %(id)s by job %(newer)s. A retry "
+        "runs the old arguments, and may undo the newer jobs' work.",
+        len(newer_by_id),
+    )
+    return [text % {"number": formatting.number(len(newer_by_id)), "id": id, "newer": newer_by_id[id]}]
 
 
 def _describe_refusal(refusal: Refusal, masked_names: Mapping[str, str]) -> str:
@@ -92,6 +126,7 @@ RETRY: Final = JobAction(
         " does not count it again and is not reopened."
     ),
     apply=_retry,
+    notes=superseded_notes,
     oldest_first=True,
 )
 # For a selection that may mix dead letters with jobs that wait for their next attempt, as in `pgbus retry`.
@@ -99,5 +134,5 @@ RETRY_OR_RUN: Final = replace(
     RETRY,
     permissions={**RETRY.permissions, **RUN_NOW.permissions},
     fields=RETRY.fields + RUN_NOW.fields,
-    notes=run_now_notes,
+    notes=lambda ids, partial=False: [*superseded_notes(ids), *run_now_notes(ids, partial=partial)],
 )

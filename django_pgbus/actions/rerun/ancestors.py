@@ -1,5 +1,8 @@
 """
-Find the workflows above finished jobs. A workflow that runs again creates its children again, so they need no rerun.
+Find the ancestors of finished jobs. A job that runs again creates its children again, so they need no rerun.
+
+The *children* of a job are those that it gathers as a workflow, the members that it adds to a batch, and the callbacks of
+a batch that it creates.
 
 A job and all its reruns make the same *call*, which is known by the id of the job that made it first.
 """
@@ -7,6 +10,7 @@ A job and all its reruns make the same *call*, which is known by the id of the j
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from django_pgbus.formats import document
 from django_pgbus.jobs import stats
@@ -17,33 +21,45 @@ from django_pgbus.workflows import children
 
 def finished_ancestors(jobs: Sequence[JobDetails]) -> dict[int, list[JobDetails]]:
     """
-    Return {job id: [parent, grandparent, ...]} for the jobs that have finished workflows above them.
+    Return {job id: [parent, grandparent, ...]} for the jobs that have finished ancestors.
 
     This climbs one level at a time, with two queries for each. A rerun has no parent of its own, so it counts as a child
-    of the workflow that made its call first.
+    of the job that made its call first.
     """
     ancestors_by_job: dict[int, list[JobDetails]] = {}
-    # For each job, the call whose parent is looked up next. Only two kinds of job can have a workflow above them: a member
-    # of a batch, because `gather()` puts its children into one, and a rerun, whose original may have been a child.
-    call_by_job = {job.id: task_reruns.call_of(job) for job in jobs if job.batch_id or document.rerun_in(job.payload)}
-    while call_by_job:
-        # The members of an ordinary batch have the parent None.
-        parent_id_by_call = children.parents_of_ended(call_by_job.values())
-        parent_ids = {parent_id for parent_id in parent_id_by_call.values() if parent_id}
-        finished_parents = {parent.id: parent for parent in stats.finished_jobs(sorted(parent_ids))}
+    # For each job, the call whose parent is looked up next, and the creator that its payload names. A child that was stored
+    # without a creator is found through the batch of `gather()`, and so is a rerun of it.
+    links = {job.id: _link_of(job) for job in jobs}
+    in_batches = {job.id for job in jobs if job.batch_id or document.rerun_in(job.payload)}
+    links = {job_id: link for job_id, link in links.items() if link.creator or job_id in in_batches}
+    while links:
+        # The members of an ordinary batch have the workflow None.
+        workflow_by_call = children.parents_of_ended(link.call for link in links.values())
+        parent_ids = {job_id: link.creator or workflow_by_call.get(link.call) for job_id, link in links.items()}
+        finished = {parent.id: parent for parent in stats.finished_jobs(sorted(set(filter(None, parent_ids.values()))))}
 
-        next_call_by_job = {}
-        for job_id, call in call_by_job.items():
-            parent_id = parent_id_by_call.get(call)
+        links = {}
+        for job_id, parent_id in parent_ids.items():
             if not parent_id:
                 continue
-            if parent := finished_parents.get(parent_id):
+            if parent := finished.get(parent_id):
                 ancestors_by_job.setdefault(job_id, []).append(parent)
-                next_call_by_job[job_id] = task_reruns.call_of(parent)
+                links[job_id] = _link_of(parent)
             else:  # The parent is not finished: it may be a dead letter. Do not list it, but go on to its own parent.
-                next_call_by_job[job_id] = parent_id
-        call_by_job = next_call_by_job
+                links[job_id] = _Link(parent_id, creator=None)
     return ancestors_by_job
+
+
+class _Link(NamedTuple):
+    call: int
+    creator: int | None
+
+
+def _link_of(job: JobDetails) -> _Link:
+    call = task_reruns.call_of(job)
+    creator = document.options_in(job.payload).creator
+    # A creator is older than its child. Any other id, as after a failover, could make the climb endless.
+    return _Link(call, creator if creator and creator < call else None)
 
 
 def descendant_ids(ancestors_by_job: dict[int, list[JobDetails]], calls: set[int]) -> set[int]:

@@ -35,7 +35,7 @@ from django_pgbus.tasks import reruns as task_reruns
 NEVER_RAN: Final = HarmlessReason(_("it never ran"))
 SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))
 SAME_CALL: Final = HarmlessReason(_("another rerun makes the same call"))
-CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow creates it again"))
+CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow or of its batch's creator creates it again"))
 
 
 def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
@@ -64,7 +64,9 @@ def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator
 
     # Check the refused jobs too. A child may be refused because its task's parameters have changed, but if its workflow runs
     # again, that creates a new child. No work is then missing, so report this instead of the refusal.
-    child_ids = _created_again([*task_jobs, *refused_jobs], repeatable=task_jobs, kept=kept, terms=terms)
+    child_ids = _created_again(
+        [*task_jobs, *refused_jobs], repeatable=[*task_jobs, *event_jobs], kept=kept, terms=terms
+    )
     yield CREATED_AGAIN, child_ids
     for id, refusal in refusal_by_id.items():
         if id not in child_ids:
@@ -93,9 +95,9 @@ def _created_again(
     jobs: Sequence[JobDetails], repeatable: Sequence[JobDetails], kept: Sequence[int], terms: Terms
 ) -> set[int]:
     """
-    Return the ids of those `jobs` that the rerun of a workflow above them creates again.
+    Return the ids of those `jobs` that the rerun of an ancestor creates again.
 
-    `repeatable` are the jobs of this batch that nothing keeps from running again. A workflow runs again if it is one of
+    `repeatable` are the jobs of this batch that nothing keeps from running again. An ancestor runs again if it is one of
     them, if an earlier batch has `kept` it, or if its call is covered.
     """
     ancestors_by_job = finished_ancestors(jobs)

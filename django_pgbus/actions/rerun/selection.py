@@ -33,9 +33,7 @@ from django_pgbus.tasks import create
 from django_pgbus.workflows import children
 
 BATCH_MEMBERS: Final = _(
-    "Some of these jobs belong to a batch. Their copies join no batch, so they do not trigger its callbacks. If you "
-    "also selected the job that created the batch, it will create a new one, and the selected members and callbacks will "
-    "run twice."
+    "Some of these jobs belong to a batch. Their copies join no batch, so they do not trigger its callbacks."
 )
 ENQUEUED: Final = Effect(
     json_field="enqueued",
@@ -79,8 +77,7 @@ def _batch_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
     """
     Return a warning for the confirmation if some of the jobs are in a batch that no workflow has created.
 
-    Such a batch does not record which job created it. So its members cannot be left out when that job is selected too, and
-    they would run twice. `partial` is unused, but every action's `notes` function is called with it.
+    `partial` is unused, but every action's `notes` function is called with it.
     """
     parent_by_member = children.parents_of_ended(ids[:MAX_COUNT])
     has_ordinary_batch = None in parent_by_member.values()
@@ -105,7 +102,7 @@ class RerunSelection(JobAction):
     """Enqueue copies of the selected finished jobs."""
 
     def carry_out(self, ids: Collection[int], terms: Terms, tally: Tally, record: Record | None = None) -> None:
-        """Enqueue workflows before deciding on their children, because a key or a limit may still refuse a workflow."""
+        """Enqueue parents before deciding on their children, because a key or a limit may still refuse a parent."""
         jobs = stats.finished_jobs(list(ids))
         ancestors_by_job = finished_ancestors(jobs)
         # Each round takes the jobs that have no ancestor among the remaining ones. A later round then leaves out the

@@ -24,13 +24,13 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.entries import jobs_page
-from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.processed_events import is_rerun
 from django_pgbus.events.stats import MAX_COPIES, Copy
+from django_pgbus.formats.document import rerun_in
 from django_pgbus.queues.models import Delayed
 from django_pgbus.reporting.formatting import path_html, topic_html
 from django_pgbus.reporting.job_status import SystemSnapshot
@@ -116,7 +116,7 @@ def _event_part(job: Any, name: str) -> Any:
 
 def _event_fields(job: Any) -> tuple[str, ...]:
     """Return the fields that describe a job's event and its handler."""
-    fields = ["rerun_text", "topic_text"] if by_hand.is_rerun(job) else ["topic_text"]
+    fields = ["rerun_text", "topic_text"] if rerun_in(job.payload) else ["topic_text"]
     # A copy has constraints in two cases: its handler is idempotent, or an operator has used "Run again" on it. Only
     # the first case gets the field that says "idempotent".
     if job.constraints is not None and not is_rerun(job.constraints):

@@ -30,6 +30,7 @@ from django_pgbus.reporting import health
 from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
 from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
 from django_pgbus.reporting.health import Part, Readings
+from django_pgbus.reporting.health.locks import HaltedKeys, halted_keys
 from django_pgbus.reporting.notes import LongJob, long_jobs
 from django_pgbus.reporting.overview_sql import STOPPED_AND_BREAKERS
 from django_pgbus.streams import stats as stream_stats
@@ -68,8 +69,8 @@ def _read_stopped_and_breakers() -> Any:
     return STOPPED_AND_BREAKERS.row(**stopped_params())
 
 
-def _read_stopped_keys() -> StoppedCounts:
-    return StoppedCounts.from_row(read_once(_read_stopped_and_breakers))
+def _read_halted_keys() -> HaltedKeys:
+    return halted_keys(StoppedCounts.from_row(read_once(_read_stopped_and_breakers)).halted)
 
 
 def _read_open_breakers() -> OpenBreakers:
@@ -102,7 +103,7 @@ PARTS: Final[dict[str, Part]] = {
     **health.PARTS,
     "parked": replace(health.PARTS["parked"], ask=partial(read_once, parked)),
     "code": replace(health.PARTS["code"], ask=_read_awaited_code),
-    "stopped": replace(health.PARTS["stopped"], ask=_read_stopped_keys),
+    "halted": replace(health.PARTS["halted"], ask=_read_halted_keys),
     "breakers": replace(health.PARTS["breakers"], ask=_read_open_breakers),
     "alarms": replace(health.PARTS["alarms"], ask=partial(stream_stats.alarms, count_retrying=True)),
     # The health report's part "rates" has already run this query.

@@ -42,7 +42,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     # None if this server cannot import the task.
     task = task_at(schedule.task)
     skips = read_skips(schedule.skips)
-    runs = read_runs(schedule.history, schedule.last_job_id, schedule.last_slot)
+    runs = read_runs(schedule.history)
     jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
     # `contents` masks the arguments that the task declares sensitive, both in the payload and in any other text.
     contents = Contents(Code("task", task), schedule.payload)

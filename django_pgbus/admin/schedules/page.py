@@ -7,6 +7,7 @@ The ModelAdmin of schedules: the list, the routes to the other pages, and the vi
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import astuple
 from functools import partial
 from typing import Any, ClassVar, Final
 
@@ -17,6 +18,7 @@ from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
+from django.utils.crypto import salted_hmac
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, override
@@ -214,7 +216,15 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
     if context.get("needs_setting") or context.get("refusal"):
         return admin.page(request, "schedule/form.html", context)
 
-    form = ScheduleForm(request.POST if request.method == "POST" else None, schedule=schedule)
+    data = request.POST if request.method == "POST" else None
+    if schedule is not None:
+        context["version"] = version = _version_of(schedule)
+        # The form was opened before another change, which saving would revert. Start again from the stored values.
+        if request.POST.get("version", version) != version:
+            context["is_outdated"] = True
+            data = None
+
+    form = ScheduleForm(data, schedule=schedule)
     if form.is_valid() and "_save" in request.POST:
         try:
             saved = _save(request, form)
@@ -227,6 +237,12 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
     if form.timing is not None:
         context |= {"timing": shown_timing(form.timing), "slots": shown_slots(form.timing)}
     return admin.page(request, "schedule/form.html", {**context, "form": form})
+
+
+def _version_of(schedule: Schedule) -> str:
+    """Return a hash of the schedule's definition. It is keyed, so that nobody can test guesses of a masked argument."""
+    definition = repr(astuple(store.definition_of(schedule)))
+    return salted_hmac("django_pgbus.schedule_form", definition, algorithm="sha256").hexdigest()
 
 
 def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:

@@ -23,11 +23,11 @@ from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.inputs import parse_position, parse_time
 from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE
-from django_pgbus.reporting.streams import sensitive_keys, why_hidden
+from django_pgbus.reporting.streams import readable_keys, sensitive_keys, why_hidden
 from django_pgbus.streams import browsing
 from django_pgbus.streams.browsing import StoredEntry
 from django_pgbus.streams.stats import StreamState
-from django_pgbus.tasks.masking import MASK, masked_by_key
+from django_pgbus.tasks.masking import MASK, for_display
 
 VIEW_PERMISSION: Final = "pgbus.view_stream_entries"
 PAGE_ENTRIES: Final = 50
@@ -39,13 +39,14 @@ class Masking:
     """The payload keys to mask in a stream, and any reason to hide its payloads entirely."""
 
     sensitive: tuple[str, ...] = ()
+    readable: tuple[str, ...] = ()
     hidden_because: str = ""
 
     @classmethod
     def of(cls, stream: StreamState) -> Masking:
         """Import the handlers of the stream's groups, and combine what they declare sensitive."""
         reason = why_hidden(stream)
-        return cls(sensitive=sensitive_keys(stream.name), hidden_because=reason)
+        return cls(sensitive=sensitive_keys(stream.name), readable=readable_keys(stream.name), hidden_because=reason)
 
     def payload_context(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:
         """Return the masked `payload` as `render` formats it, or the `problem` that prevents showing it."""
@@ -54,7 +55,7 @@ class Masking:
         if entry.payload is None:  # It exceeded the query's `max_bytes`.
             return {"problem": gettext("The payload is too large to show here.")}
         try:
-            document = masked_by_key(json.loads(entry.payload), self.sensitive)
+            document = for_display(json.loads(entry.payload), self.sensitive, self.readable)
         except UNREADABLE:
             return {"problem": gettext("The payload is hidden because it cannot be decoded.")}
         return {"payload": render(document)}

@@ -23,7 +23,7 @@ from django.utils.translation import gettext, ngettext, pgettext
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.actions.entries import ALL_GROUPS, DISCARD, REDRIVE, REDRIVE_DEAD
+from django_pgbus.actions.entries import ALL_GROUPS, DISCARD, REDRIVE, REDRIVE_DEAD, SelectionAction, only_waits
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.streams import entries
@@ -32,7 +32,7 @@ from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, pat
 from django_pgbus.reporting.inputs import parse_position
 from django_pgbus.reporting.job_status import StatusKind, Text
 from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, exception_class
-from django_pgbus.reporting.streams import masked_entry
+from django_pgbus.reporting.streams import MAX_KEY_LENGTH, masked_entry
 from django_pgbus.streams import stats
 from django_pgbus.streams.browsing import dead_by_error
 from django_pgbus.streams.consumers import consumer_of
@@ -48,7 +48,6 @@ from django_pgbus.streams.stats import (
 )
 from django_pgbus.tasks.masking import MASK
 
-MAX_KEY_LENGTH: Final = 80
 FAILED_PER_PAGE: Final = 20
 MAX_LINKS_TO_OTHER_ERRORS: Final = 10
 MAX_WAITING_AFTER_FAILED: Final = 3
@@ -152,7 +151,7 @@ def _masked_rows(
     groups_by_id = {group.id: group for group in stream.groups}
     sensitive_keys = entries.Masking.of(stream).sensitive if page_entries else ()
     # The rows show no payloads, but only the payloads tell which values are sensitive.
-    ids_to_load = [entry.id for entry in page_entries] if sensitive_keys else []
+    ids_to_load = [entry.id for entry in page_entries if sensitive_keys or entry.key]
     payloads = stats.payloads(stream.id, ids_to_load, MAX_PREVIEWED_BYTES) if stream.has_log else {}
     # For each entry, the number of later entries with the same key that wait for it.
     waiting_behind = stats.waiting_behind(page_entries)
@@ -235,15 +234,22 @@ def entry_context(
         "stream_name": formatting.printable(stream.name),
         "object_url": admin.url("change", stream.id),
         "decisions": [
-            {"label": action.label, "url": admin.action_url(action, stream=stream.id, entry=entry.id)}
-            for action in (REDRIVE, DISCARD)
-            if admin.may(request, action) and action.change.applies_to(entry)
+            {"label": action.label, "url": admin.action_url(action, stream=stream.id, entry=entry.id, **query)}
+            for action, query in _decisions(entry)
+            if admin.may(request, action)
         ],
-        **_masked_details(stream, entry),
+        **_masked_details(stream, entry, shows_payload=admin.has_all(request, entries.VIEW_PERMISSION)),
     }
 
 
-def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, Any]:
+def _decisions(entry: FailedEntryDetail) -> list[tuple[SelectionAction, dict[str, int]]]:
+    """Return the actions that apply to an entry, each with its further query parameters."""
+    if only_waits(entry):
+        return [(DISCARD, {"waiting": 1})]
+    return [(action, {}) for action in (REDRIVE, DISCARD) if action.change.applies_to(entry)]
+
+
+def _masked_details(stream: StreamState, entry: FailedEntryDetail, *, shows_payload: bool) -> dict[str, Any]:
     """Return a failed entry's details, with sensitive values masked in its key, payload and traceback."""
     masking = entries.Masking.of(stream)
     consumer = consumer_of(stream.name, entry.group, entry.handler)
@@ -251,7 +257,7 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, 
     entry, masked_payload = masked_entry(entry, consumer, content.payload, masking.sensitive)
     payload = None
     # The payload is None if the stream no longer stores the entry. `hidden_because` is a reason to hide all of it.
-    if content.payload is not None:
+    if shows_payload and content.payload is not None:
         payload = pretty(MASK if masking.hidden_because else masked_payload)
     traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)
     return {
@@ -262,6 +268,7 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, 
         "appended": formatting.timestamp(content.appended_at),
         "since": formatting.timestamp(entry.created_at),
         "failed_at": formatting.timestamp(entry.failed_at),
+        "shows_payload": shows_payload,
         "payload": payload,
         "hidden_because": masking.hidden_because,
         "error": error_summary(entry.exception, traceback),
@@ -273,7 +280,9 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail) -> dict[str, 
 def _summary(entry: FailedEntrySummary, later_with_same_key: Count | None) -> dict[str, Any]:
     """Return what the table and the entry's page both show."""
     kind, state = ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
-    if entry.snoozed:
+    if entry.halts_key:
+        state = _("dead letter, halts its key")
+    elif entry.snoozed:
         state = pgettext("stream entry", "snoozed")
     elif entry.status == "ready" and not _was_tried(entry):
         state = singular_lazy("waiting") if entry.key is None else _("waiting for an earlier entry with the same key")

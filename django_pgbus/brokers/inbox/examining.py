@@ -22,7 +22,7 @@ from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
-from django_pgbus.formats.document import PLAIN, Document
+from django_pgbus.formats.document import Document
 from django_pgbus.formats.payload import Payload, encode_value
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
@@ -30,7 +30,9 @@ from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import prepare_call
+from django_pgbus.tasks.credentials import may_hold_credentials
 from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.policy import sensitive_of
 
 MAX_REASON_LENGTH: Final = 1000
 
@@ -87,7 +89,9 @@ class Examiner:
             parsed = envelope.parse(message.body)
             if isinstance(parsed, envelope.JobMessage):
                 task = self._task(parsed.task)
-                has_secrets = bool(getattr(task, "sensitive", ()) or parsed.context)
+                has_secrets = bool(
+                    sensitive_of(task) or parsed.context or may_hold_credentials(message.body.decode(errors="replace"))
+                )
                 return self._job(task, parsed, message, has_secrets=has_secrets)
             if isinstance(parsed, envelope.EventMessage):
                 return self._event(parsed, message)
@@ -136,8 +140,6 @@ class Examiner:
 
     def _document(self, context: dict[str, Any], message: Incoming) -> Document:
         """Return the message's trace, and its context for the middleware that is installed here."""
-        if not (context or message.headers):
-            return PLAIN
         own_context = {name: value for name, value in context.items() if name in self._middleware and value is not None}
         return Document(context=middleware.encode_context(own_context), trace=envelope.trace_headers(message.headers))
 

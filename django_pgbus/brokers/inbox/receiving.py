@@ -79,7 +79,7 @@ def store(inbox: InboxConfig, messages: Sequence[Incoming], batch: ReceivedBatch
 
     If the database is unavailable, the error propagates and `batch` covers the transactions known to have committed.
 
-    Locks: delayed (for a debounced task) or semaphores (under `discard` and `raise`).
+    Locks: semaphores (under `discard` and `raise`).
     """
     batch = ReceivedBatch() if batch is None else batch
     examiner = Examiner(inbox)
@@ -219,7 +219,7 @@ def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
         default_keys.prepare(first.task)  # The task's default key may take a query, and `new_jobs()` must run none.
         # Each tenant has its own keys. The sender's tenant is not active in this thread, so read it from the payload.
         with tenant_keys.of_job(first.document.around(first.payload.text)):
-            jobs += create.new_jobs(first.task.get_backend(), first.task, payloads, first.document, is_received=True)
+            jobs += create.new_jobs(first.task.get_backend(), first.task, payloads, first.document)
     return jobs
 
 

@@ -305,7 +305,7 @@ def _transport_options(project: Project) -> Iterator[Finding]:
     options = project.app.conf.broker_transport_options or {}
     for name in sorted(filter(options.get, PREFIX_OPTIONS)):
         yield Finding(
-            id="pgbus.W032",
+            id="pgbus.E032",
             message=f"The transport option {name} has no effect. Deployments that share a database run each other's tasks.",
             hint="Give each deployment its own database, or its own task_default_queue and `runworker -Q`. Then remove "
             "the option.",
@@ -522,7 +522,7 @@ def _transactions(project: Project) -> Iterator[Finding]:
     transactional_tasks = {name: task for name, task in sorted(project.tasks.items()) if not caller.sends_at_once(task)}
     if locking_tasks := [name for name, task in transactional_tasks.items() if task_classes.locks_when_sent(task)]:
         yield Finding(
-            id="pgbus.W028",
+            id="pgbus.E028",
             message="Some tasks take a lock outside PostgreSQL when they are sent. A rollback drops the send but keeps "
             "the lock, and later sends are then skipped as duplicates.",
             hint="Set send_at_once = True on these tasks or their base class, or PGBUS['CELERY_SEND_AT_ONCE'] = True.",

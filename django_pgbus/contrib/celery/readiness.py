@@ -147,8 +147,8 @@ def _system_checks(reported_ids: set[str]) -> Iterator[Finding]:
             hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS.",
         )
     skipped_ids = {*reported_ids, "pgbus.E002", "pgbus.W021"}  # W021 is about the broker, which the steps cover.
-    # A worker reports unusable rules, such as a limit on a function that is no task, only after its system checks.
-    messages = [*run_checks(), *check_rules()]
+    # The system checks of a worker leave out the warnings about rules.
+    messages = [*run_checks(), *(message for message in check_rules() if not message.is_serious())]
     if not apps.is_installed(APP):
         # These two ask for a task backend. A project that has only Celery's tasks needs none once APP is installed.
         skipped_ids |= {"pgbus.W004", "pgbus.W005"}

@@ -34,7 +34,7 @@ from django_pgbus.contrib.celery import sql
 from django_pgbus.contrib.celery.lookup import configured_app
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import is_lock_timeout
-from django_pgbus.postgres.tenants import in_tenant_schema
+from django_pgbus.postgres.tenants import serves_tenant
 from django_pgbus.reporting.external import Followed, Reading
 
 logger: Final = logging.getLogger("django_pgbus")
@@ -193,8 +193,7 @@ def _needs_own_connections(backend: Any) -> bool:
     if not hasattr(backend, "cache_backend"):
         return hasattr(backend, "TaskModel")
     # django-tenants makes the selected schema part of a cache key.
-    is_in_tenant = any(map(in_tenant_schema, connections.all(initialized_only=True)))
-    return is_in_tenant or hasattr(backend.cache_backend, "cache_model_class")  # a DatabaseCache
+    return serves_tenant() or hasattr(backend.cache_backend, "cache_model_class")  # a DatabaseCache
 
 
 def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:

@@ -49,7 +49,7 @@ from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import create, default_keys, late_binding, middleware, rules, tracing
-from django_pgbus.tasks.policy import checked_queue
+from django_pgbus.tasks.policy import checked_queue, sensitive_of
 from django_pgbus.tasks.task import PgbusTask
 
 REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
@@ -88,7 +88,7 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
 
     options: dict[str, Any] = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
     native = _native_task(task)
-    if native and native.sensitive:
+    if native and sensitive_of(native):
         headers.update(payloads.HIDDEN_REPRS)
     if expires:
         # A job expires `expires` seconds after its `due_at`. So the deadline becomes `due_at`, with the shortest

@@ -1,13 +1,12 @@
 """
-Debouncing: merge the calls of a task that share a key into one delayed job.
+Debouncing: merge the calls of a task that share a key into one run.
 
-Say a task has `wait=5` and `at_most=8`. A call at second 0 creates a job that is due at 5. A call at second 2 replaces its
-arguments and postpones it to 7. A call at second 6 replaces them again, but can postpone it only to 8.
+Say a task has `wait=5` and `at_most=8`. A call at second 0 is due at 5. A call at second 2 replaces it, and is due at 7. A
+call at second 6 replaces that one, but is due at 8.
 
-The key is a column of the job's row in `pgbus_delayed`, with a unique index. No other job table has that column, so the
-key ends when the job leaves the table, and a job that returns for a retry has none. Workers need no code for it.
+Each call only inserts a delayed job. Workers replace the older ones, as they do for `keep_last`; see `limits/newest/`.
 
-    policy.py   `Debounce`, the options that a task declares
-    sql.py      the statement that inserts or updates the job
-    storing.py  the hook that computes the keys and runs the statement
+    policy.py   `Debounce`, the options that a task declares, and `BoundDebounce`, which a job stores
+    sql.py      the statement that inserts the jobs
+    storing.py  the hook that runs the statement
 """

@@ -1,14 +1,22 @@
-"""`Debounce`, the declaration of how a task's calls are merged, and its validation."""
+"""The debounce rule: `Debounce` as a task declares it, and `BoundDebounce` as a job stores it."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import Final
+from typing import Any, Final
+
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
 from django_pgbus.durations import as_seconds
+from django_pgbus.jobs.constraints import Bound, Formats, Texts
+from django_pgbus.queues import requirements
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.rules import Key, Rule
 
 MAX_DURATION: Final = timedelta(days=366)  # of `wait` and `at_most`
@@ -30,7 +38,7 @@ class Debounce(Rule):
     example = "Debounce(wait=5)"
     needs_key_because = "unrelated calls would replace each other"
     phrase = "is debounced"
-    merges_calls = True  # The enqueue applies the rule, so it is not stored with the job.
+    merges_calls = True
     is_per_tenant = True  # One tenant's call never replaces that of another.
 
     key: Key | None = None
@@ -67,8 +75,8 @@ class Debounce(Rule):
         if unique is not None and (unique.locks_at_enqueue or unique.on_conflict not in ("reject", "keep_last")):
             return (
                 f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "
-                f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. To keep runs from overlapping, "
-                "use limits_concurrency(to=1, key=...)"
+                f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. Remove it, because the "
+                "jobs of a debounce key never overlap anyway"
             )
 
         if limit is not None and limit.may_reject:
@@ -77,6 +85,65 @@ class Debounce(Rule):
                 'would be lost. Use on_conflict="block"'
             )
         return None
+
+    def scoped_key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+        """
+        Return the hash of the task's first path (before any rename) and a call's key.
+
+        With the path, one task cannot replace the job of another. With the hash, a key may contain sensitive arguments.
+        """
+        key = f"{default_keys.of(task)}\x00{Rule.scoped_key_of(self, task, args, kwargs)}"
+        return f"pgbus-debounce:{hashlib.sha256(key.encode()).hexdigest()[:32]}"
+
+    def bind(self, key: str, name: str) -> BoundDebounce:
+        """Return the rule to store with any job of the task. A debounced call also needs `with_times()`."""
+        return BoundDebounce(key=key, name="")
+
+    def with_times(self, rule: Bound) -> Bound:
+        """Return one of a job's rules as a debounced call stores it."""
+        if not isinstance(rule, BoundDebounce):
+            return rule
+        at_most = None if self.at_most is None else as_timedelta(self.at_most).total_seconds()
+        return replace(rule, wait=as_timedelta(self.wait).total_seconds(), at_most=at_most)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BoundDebounce(Bound):
+    """The debounce key of one job. Its times are in seconds, and count from the job's enqueue."""
+
+    option = "debounce"
+    prevents_overlap = True
+    requires = frozenset({requirements.DEBOUNCE})
+    waits_for = "older_job"  # `keep_last` jobs share this wait.
+    texts = Texts(
+        title=_("debounce key"),
+        state=_("waiting for an older job"),
+        reason=_("An older job with the same key has not ended. This job will run in its place, or after it."),
+        before_key=_("Waiting for an older job with the key"),
+    )
+
+    wait: float | None = (
+        None  # None if the job is not debounced, as a batch's member is not. It then only keeps its turn.
+    )
+    at_most: float | None = (
+        None  # It falls when the job replaces earlier calls, and is negative if their time has passed.
+    )
+    waited: float = 0.0  # since the first call that the job has replaced
+
+    @classmethod
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundDebounce | None:
+        """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
+        times = {field: terms[field] for field in ("wait", "at_most", "waited") if field in terms}
+        return cls(key=key, name=name, **times) if all(type(time) is float for time in times.values()) else None
+
+    def describe(self, formats: Formats) -> str:
+        """Return the translated text that a job's page in the admin shows for the rule."""
+        return gettext("at most one job with this key runs at a time")
+
+    @property
+    def due_in(self) -> float:
+        """Return when a debounced call is due."""
+        return min((time for time in (self.wait, self.at_most) if time is not None), default=0.0)
 
 
 def as_timedelta(duration: float | timedelta) -> timedelta:

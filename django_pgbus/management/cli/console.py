@@ -96,9 +96,14 @@ class Terminal:
             self._progress_shown = False
             self._write(self._stderr, CLEAR_LINE)
 
+    @property
+    def can_ask(self) -> bool:
+        """Return whether a user could answer a question."""
+        return sys.stdin is not None and sys.stdin.isatty()
+
     def confirm(self, question: str) -> None:
         """Ask a question, and raise CommandError unless the user agrees."""
-        if sys.stdin is None or not sys.stdin.isatty():
+        if not self.can_ask:
             raise UsageError(f"{question} There is no terminal to ask on. Pass --yes to confirm, or --dry-run.")
         self._write(self._stderr, f"{escaped(question)} [y/N] ")
         if sys.stdin.readline().strip().lower() not in {"y", "yes"}:

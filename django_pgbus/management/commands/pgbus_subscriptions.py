@@ -8,10 +8,12 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from django_pgbus.actions.subscriptions import missing_code_warning
 from django_pgbus.conf import database
-from django_pgbus.events import handlers, subscriptions
+from django_pgbus.events import subscriptions
 from django_pgbus.releases import own
 from django_pgbus.tasks.declarations import all_kinds
+from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.worker.django_setup import use_database
 
 
@@ -32,8 +34,8 @@ class Command(BaseCommand):
             "--unbind",
             metavar="HANDLER",
             help="Remove the subscriptions of this handler, such as `shop.handlers.audit`. Events that were already "
-            "published are still delivered. If the handler is still in the code, the next worker to start "
-            "subscribes it again.",
+            "published keep their jobs, which become dead letters if no worker has the handler. If the handler is "
+            "still in the code, the next worker to start subscribes it again.",
         )
         exclusive_options.add_argument(
             "--declare", action="store_true", help="Store the subscriptions defined in the code."
@@ -60,12 +62,14 @@ class Command(BaseCommand):
 
     def _declare(self) -> None:
         """Store the code's subscriptions, as `migrate` does."""
-        handlers.autodiscover()
+        autodiscover()
         # Running workers restore the subscriptions of the newest release of the project's code, which would undo this
         # command. So record this code as the newest release first. A release lists everything that the code declares,
         # so import the modules with tasks, streams and schedules too (`DISCOVERED`).
-        handlers.autodiscover(own.DISCOVERED, send_signal=False)
+        autodiscover(own.DISCOVERED, send_signal=False)
         own.store_for_migrate(all_kinds())
+        for warning in own.rename_warnings():
+            self.stderr.write(warning)
         count = subscriptions.declare_for_migrate()
         self.stdout.write(f"{count} subscriptions declared.")
 
@@ -81,6 +85,8 @@ class Command(BaseCommand):
             self.stdout.write(
                 "The handler is still in the code, so the next worker start or migrate will subscribe it again."
             )
+        elif warning := missing_code_warning(handler):
+            self.stderr.write(warning)
 
     def _list(self) -> None:
         stored_subscriptions = subscriptions.stored()

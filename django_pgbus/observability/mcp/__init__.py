@@ -5,7 +5,7 @@ Each tool call uses a new database connection and a read-only transaction with a
 size, are in English, and come from the same `stats.py` modules as the admin and the metrics.
 
 Arguments, results, tracebacks and event data are redacted unless `PGBUS["MCP_PAYLOADS"]` is on and the caller asks for
-them. Values declared as sensitive stay masked even then. Names and keys are returned, since they explain why a job
+them. Sensitive values stay masked even then. Names and keys are returned, since they explain why a job
 waits.
 
     manage.py pgbus_mcp          serves over stdin and stdout, for a local client

@@ -10,12 +10,13 @@ A lock is *stuck* if its jobs have been parked for `STUCK_AFTER`, and it has not
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final
 
 from django.utils.translation import gettext, ngettext
 
+from django_pgbus.limits.stats import StoppedKey, stopped_keys
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import forcing, formatting
 from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
@@ -37,6 +38,14 @@ class StuckKey(ListedKey):
     is_uniqueness_key: bool
     seconds: float
     needs_force: bool  # A running sync job holds the key, and a plain cancellation would not interrupt it.
+
+
+@dataclass(frozen=True, slots=True)
+class HaltedKeys:
+    """The first `MAX_LISTED_NAMES` keys that dead letters halt, and the number of all."""
+
+    listed: Sequence[StoppedKey]
+    total: Count
 
 
 def stuck_keys() -> list[StuckKey]:
@@ -81,24 +90,42 @@ def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
         )
 
 
-def halted_key_problems(halted_keys: Count) -> Iterator[Problem]:
-    """Yield one problem for all halted keys, if there are any."""
-    if not halted_keys:
-        return
+def halted_keys(total: Count) -> HaltedKeys:
+    """Return the first of the `total` halted keys, with masked names. If there is none, this makes no query."""
+    if not total:
+        return HaltedKeys([], total)
+    keys = [key for key in stopped_keys(None, MAX_LISTED_NAMES) if key.job]  # The others are paused.
+    masked_names = names_of([key.job for key in keys if key.job])
+    return HaltedKeys([replace(key, name=masked_names.get(key.key, key.name)) for key in keys], total)
 
-    cause = ngettext(
-        "%(number)s key is halted by a dead letter, and its jobs wait.",
-        "%(number)s keys are halted by dead letters, and their jobs wait.",
-        halted_keys.number,
-    ) % {"number": formatting.count(halted_keys)}
-    yield Problem(
-        code="halted_keys",
-        subject=gettext("Locks"),
-        cause=cause,
-        action=gettext("Fix the cause, then retry or cancel."),
-        page="semaphore",
-        query="#stopped",
-    )
+
+def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
+    """Yield a problem for each of the first halted keys, and one with their number if there are more."""
+    for key in halted.listed:
+        action = gettext("Fix the cause, then retry it (pgbus retry %(job)s) or cancel it (pgbus cancel %(job)s).")
+        yield Problem.about(
+            [key.label],
+            code="halted_keys",
+            cause=gettext("The key is halted by dead letter %(job)s, and its later jobs wait.") % {"job": key.job},
+            action=action % {"job": key.job},
+            page="semaphore",
+            query="#stopped",
+        )
+
+    if halted.total.number > MAX_LISTED_NAMES:
+        cause = ngettext(
+            "%(number)s key is halted by a dead letter, and its jobs wait.",
+            "%(number)s keys are halted by dead letters, and their jobs wait.",
+            halted.total.number,
+        ) % {"number": formatting.count(halted.total)}
+        yield Problem(
+            code="halted_keys",
+            subject=gettext("Locks"),
+            cause=cause,
+            action=gettext("Fix the cause, then retry or cancel."),
+            page="semaphore",
+            query="#stopped",
+        )
 
 
 def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:

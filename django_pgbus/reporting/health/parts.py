@@ -21,14 +21,15 @@ from django_pgbus.insights.stats import current_rates
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import Parked
 from django_pgbus.limits.held_slots import HeldSlots
-from django_pgbus.limits.stats import StoppedCounts, stopped_counts
+from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.postgres.shared_reads import read_once
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import QueueStats
+from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
 from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
-from django_pgbus.reporting.health import database, dead_letters, locks, missing_code, queues, schedules
+from django_pgbus.reporting.health import database, dead_letters, locks, missing_code, queues, renames, schedules
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.worker import stats as worker_stats
@@ -58,7 +59,7 @@ PARTS: Final[dict[str, Part]] = {
     "slots": Part(_("slots"), queues.slots_of_paused_queues, pages=("queuestate",)),
     "parked": Part(_("parked jobs"), concurrency_stats.parked, pages=("blockedexecution",)),
     "code": Part(_("jobs that wait for new code"), awaited_code, pages=("blockedexecution",)),
-    "stopped": Part(_("halted keys"), stopped_counts, pages=("semaphore",)),
+    "halted": Part(_("halted keys"), lambda: locks.halted_keys(stopped_counts().halted), pages=("semaphore",)),
     "breakers": Part(_("circuit breakers"), open_breakers, pages=("semaphore",)),
     "stuck": Part(_("stuck locks"), locks.stuck_keys, pages=("semaphore", "uniquenesskey")),
     "dead": Part(_("dead letters"), dead_letters.dead_tasks, pages=("deadletter",)),
@@ -67,6 +68,7 @@ PARTS: Final[dict[str, Part]] = {
     "relays": Part(_("relays"), broker_stats.relays, pages=("streamlog",)),
     "inboxes": Part(_("inboxes"), broker_stats.inboxes, pages=("inboxstate",)),
     "schedules": Part(_("schedules"), schedules.troubled_schedules, pages=("schedule",)),
+    "renames": Part(_("likely renames"), renames.skipped, pages=("worker",)),
     "unknown": Part(_("tasks of waiting jobs"), lambda: missing_code.unknown_tasks(), pages=("message",)),
     "rates": Part(_("queue throughput"), current_rates, pages=("runcount",)),
     "tables": Part(_("tables"), lambda: database.tables(), pages=("worker",)),
@@ -83,7 +85,7 @@ class Readings:
     held_slots: Mapping[str, HeldSlots] | None = None  # by paused queue
     parked: Mapping[str, Parked] | None = None  # by what the jobs wait for, such as "semaphore" or "feature"
     awaited_code: Sequence[AwaitedCode] | None = None
-    stopped_keys: StoppedCounts | None = None
+    halted_keys: locks.HaltedKeys | None = None
     breakers: OpenBreakers | None = None
     stuck_keys: Sequence[locks.StuckKey] | None = None
     dead_tasks: Sequence[dead_letters.DeadTask] | None = None
@@ -92,6 +94,7 @@ class Readings:
     relays: Sequence[RelayStats] | None = None
     inboxes: Sequence[InboxStats] | None = None
     troubled_schedules: Sequence[schedules.TroubledSchedules] | None = None
+    likely_renames: Sequence[Lookalike] | None = None
     unknown_tasks: Sequence[str] | None = None  # import paths, such as "shop.tasks.removed"
     rates: Mapping[str, float] | None = None  # runs per second, by queue
     tables: Sequence[TableStats] | None = None
@@ -106,7 +109,7 @@ class Readings:
             held_slots=results.get("slots"),
             parked=results.get("parked"),
             awaited_code=results.get("code"),
-            stopped_keys=results.get("stopped"),
+            halted_keys=results.get("halted"),
             breakers=results.get("breakers"),
             stuck_keys=results.get("stuck"),
             dead_tasks=results.get("dead"),
@@ -115,6 +118,7 @@ class Readings:
             relays=results.get("relays"),
             inboxes=results.get("inboxes"),
             troubled_schedules=results.get("schedules"),
+            likely_renames=results.get("renames"),
             unknown_tasks=results.get("unknown"),
             rates=results.get("rates"),
             tables=results.get("tables"),

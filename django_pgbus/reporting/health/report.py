@@ -32,6 +32,7 @@ from django_pgbus.reporting.health import (
     locks,
     missing_code,
     queues,
+    renames,
     schedules,
     streams,
     workers,
@@ -193,12 +194,13 @@ def _problems_by_subject(readings: Readings, *, name_workers: bool) -> Iterator[
         unserved_relays = streams.find_unserved_relays(readings.relays or (), readings.workers)
         yield from streams.relay_problems(unserved_relays)
 
+    yield from renames.problems(readings.likely_renames or ())
     yield from dead_letters.problems(readings.dead_tasks or ())
     yield from queues.pause_problems(readings.queues or (), readings.held_slots or {})
     yield from missing_code.problems(readings.awaited_code or (), readings.parked or {}, readings.unknown_tasks or ())
 
-    if readings.stopped_keys is not None:
-        yield from locks.halted_key_problems(readings.stopped_keys.halted)
+    if readings.halted_keys is not None:
+        yield from locks.halted_key_problems(readings.halted_keys)
     yield from locks.stuck_key_problems(readings.stuck_keys or ())
     if readings.breakers is not None:
         yield from locks.breaker_problems(readings.breakers)

@@ -21,9 +21,14 @@ from django_pgbus.reporting import formatting
 from django_pgbus.reporting.health.dead_letters import describe_dead_letters
 from django_pgbus.reporting.health.problem import Problem
 from django_pgbus.reporting.health.wording import MAX_LISTED_NAMES, age
-from django_pgbus.reporting.streams import describe_key_failure, describe_stall
+from django_pgbus.reporting.streams import (
+    describe_halted_keys,
+    describe_key_failure,
+    describe_stall,
+    repair_of_halted_keys,
+)
 from django_pgbus.streams.stalls import Stall, StallCause
-from django_pgbus.streams.stats import Alarms, DeadGroup, KeyFailure, Section
+from django_pgbus.streams.stats import Alarms, DeadGroup, HaltedKeys, KeyFailure, Section
 from django_pgbus.worker.stats import WorkerStats, is_consumed
 
 
@@ -54,6 +59,7 @@ def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator
             action=gettext("Start a worker, or delete the groups that were removed from the code."),
             page="streamlog",
         )
+    yield from _halted_key_problems(alarms.halted_keys)
     yield from _dead_letter_problems(alarms.dead)
 
     for stall in alarms.stalled:
@@ -92,6 +98,26 @@ def _key_failure_problem(failure: KeyFailure) -> Problem:
     )
 
 
+def _halted_key_problems(groups: Sequence[HaltedKeys]) -> Iterator[Problem]:
+    """Yield a problem for each of the first groups that have halted keys, and one for all others."""
+    for halted in groups[:MAX_LISTED_NAMES]:
+        yield Problem.about(
+            [halted.name],
+            code="halted_entry_keys",
+            cause=describe_halted_keys(halted),
+            action=repair_of_halted_keys(halted),
+            page="streamlog",
+            query=_page_of_group(halted.stream_id, halted.group) + "#failed",
+            retry=_retry_of_group(halted.stream_id, halted.group),
+        )
+
+    if other_groups := groups[MAX_LISTED_NAMES:]:
+        names = [halted.name for halted in other_groups]
+        cause = gettext("Dead letters halt keys, whose later entries wait.")
+        action = gettext("Fix the cause, then retry or discard.")
+        yield Problem.about(names, code="halted_entry_keys", cause=cause, action=action, page="streamlog")
+
+
 def _dead_letter_problems(groups: Sequence[DeadGroup]) -> Iterator[Problem]:
     """Yield a problem for each of the first groups that have dead letters, and one for all others."""
     action = gettext("Fix the cause, then retry or discard.")
@@ -103,7 +129,7 @@ def _dead_letter_problems(groups: Sequence[DeadGroup]) -> Iterator[Problem]:
             action=action,
             page="streamlog",
             query=_page_of_group(group.stream_id, group.group) + "#failed",
-            retry="redrive_dead/?" + urlencode({"stream": group.stream_id, "group": group.group}),
+            retry=_retry_of_group(group.stream_id, group.group),
         )
 
     if other_groups := groups[MAX_LISTED_NAMES:]:
@@ -122,6 +148,11 @@ def _stall_problem(stall: Stall) -> Problem:
     # `age` is the function that formats durations. The description includes the advice, so the problem has no action.
     cause = describe_stall(stall, age)
     return Problem.about([stall.name], code="stalled_group", cause=cause, action="", page="streamlog", query=query)
+
+
+def _retry_of_group(stream_id: int, group: str) -> str:
+    """Return the URL of the page that retries a group's dead letters, relative to the list of streams."""
+    return "redrive_dead/?" + urlencode({"stream": stream_id, "group": group})
 
 
 def _page_of_group(stream_id: int, group: str) -> str:

@@ -63,13 +63,14 @@ def publishers_ids(events: Iterable[Sequence[Copy]]) -> dict[UUID, str]:
 def _shown_event(payload: str, copies: Sequence[Copy], codes: Codes) -> ShownEvent:
     """Mask an event. All of it is hidden if it is malformed, or if any handler's sensitive keys are unknown."""
     handler_names = {copy.task for copy in copies}
-    handlers = [codes.of(name, topic=None, event_id=copies[0].event_id) for name in handler_names]
+    handlers = [codes.of(name, copies[0].topic, copies[0].event_id) for name in handler_names]
     if not all(handler.importable for handler in handlers):
         return ShownEvent()
 
     sensitive_keys = tuple(key for handler in handlers for key in handler.sensitive)
+    readable_keys = tuple(key for handler in handlers for key in handler.readable)
     try:
-        event = masked_event(payload, sensitive_keys)
+        event = masked_event(payload, sensitive_keys, readable_keys)
     except UNREADABLE:
         return ShownEvent()
     return ShownEvent(document=event.document, external_id=publishers_id(payload, event.secrets))

@@ -23,10 +23,11 @@ from django_pgbus.reporting.masking import (
     UNREADABLE,
     Contents,
 )
-from django_pgbus.tasks.masking import MASK, value_without
+from django_pgbus.tasks.masking import MASK, credentials_in, masked_by_key, secrets_in, value_without, without_quotes
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
+from django_pgbus.workflows.errors import without_details
 
 PAGE_SIZE: Final = 50
 STEP_GROUPS: Final = 20
@@ -96,12 +97,15 @@ def read_steps(job: Any, contents: Contents, first_step: int | None) -> JobSteps
 
     sensitive_steps = SensitiveSteps.of(contents.code.sensitive)
     secret_step_values = step_secrets(job.id, sensitive_steps)
+    readable = contents.code.readable
+    if secret_step_values is not None:  # One step may return a credential that another step or the result quotes.
+        secret_step_values += tuple(secret for row in rows for secret in credentials_in(row.value or "", readable))
     secrets = all_secrets(contents.secrets, secret_step_values)
     # If the next link of a chain declares the job's result sensitive, any step may hold that result.
     hidden_steps = EVERY_STEP if links.hides_result(job.payload) else sensitive_steps
 
     # Besides the requested page (`listed`), the rows include the awaited steps, wherever those are.
-    rows_and_steps = list(zip(rows, _masked_steps(rows, secrets, hidden_steps), strict=True))
+    rows_and_steps = list(zip(rows, _masked_steps(rows, secrets, hidden_steps, readable), strict=True))
     return JobSteps(
         total=rows[0].total,
         steps=[step for row, step in rows_and_steps if row.listed],
@@ -149,7 +153,7 @@ def _name_masker(secrets: list[Any] | None) -> Callable[[str], str]:
 
 
 def _masked_steps(
-    rows: Sequence[stats.ListedStep], secrets: list[Any] | None, hidden_steps: SensitiveSteps
+    rows: Sequence[stats.ListedStep], secrets: list[Any] | None, hidden_steps: SensitiveSteps, readable: Sequence[str]
 ) -> Iterator[ShownStep]:
     batch_ids = {row.batch_id for row in rows if row.batch_id is not None}  # A gather keeps its children in a batch.
     batches = batch_stats.progress_by_id(batch_ids) if batch_ids else {}
@@ -166,7 +170,7 @@ def _masked_steps(
             state=row.state,
             atomic=row.atomic,
             key=mask_name(row.key) if row.kind == "receive" and row.key else "",
-            value=MASK if is_hidden else _step_value(row, scrub),
+            value=MASK if is_hidden else _step_value(row, scrub, readable),
             size=size,
             too_large=bool(size) and row.value is None,  # The query leaves out a value above `MAX_LISTED_BYTES`.
             started_at=row.started_at,
@@ -176,16 +180,13 @@ def _masked_steps(
         )
 
 
-def _step_value(row: stats.ListedStep, scrub: Scrubber) -> Any:
+def _step_value(row: stats.ListedStep, scrub: Scrubber, readable: Sequence[str]) -> Any:
     if row.value is None:
         return None
-    value = masked_value(row.value, scrub)
-    if row.state == "failed" and isinstance(value, dict):  # The value of a failed step describes its exception.
-        value.pop("details", None)  # An attached response may contain secrets that the task does not declare.
-    return value
+    return masked_value(row.value, scrub, readable, is_error=row.state == "failed")
 
 
-def masked_value(stored: str, scrub: Scrubber) -> Any:
+def masked_value(stored: str, scrub: Scrubber, readable: Sequence[str], *, is_error: bool = False) -> Any:
     """
     Return the stored value of a step or a job as masked JSON, or the mask if it is malformed.
 
@@ -195,7 +196,9 @@ def masked_value(stored: str, scrub: Scrubber) -> Any:
     without_types = stored.rpartition(RESULT_SEPARATOR)[0]
     for text in (stored, without_types):
         try:
-            return value_without(json.loads(text), scrub)
-        except UNREADABLE:
+            value = json.loads(text)
+            shown = masked_by_key(without_details(value) if is_error else value, readable=readable)
+            return value_without(without_quotes(shown, secrets_in(value, readable=readable)), scrub)
+        except (*UNREADABLE, KeyError, AttributeError):  # Malformed details raise the last two.
             continue
     return MASK

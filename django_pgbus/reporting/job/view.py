@@ -119,7 +119,7 @@ class JobView(Contents):
         """Return the id of the job that has handled, or is handling, the event of this skipped job, if it is known."""
         if self.job.state != "skipped" or self.job.event_id is None:
             return None
-        return processed_events.holder_of(self.job.event_id, self.job.task, self.job.payload)
+        return processed_events.holder_of(self.job.event_id, self.job.topic, self.job.task, self.job.payload)
 
     @property
     def parent(self) -> int | None:
@@ -155,7 +155,8 @@ class JobView(Contents):
             return MASK
         if links.hides_result(self.job.payload):  # The next link of its chain takes it as a sensitive argument.
             return MASK
-        return masked_value(self._result.stored, Scrubber([*(self.secrets or ()), *self.steps.secrets]))
+        scrub = Scrubber([*(self.secrets or ()), *self.steps.secrets])
+        return masked_value(self._result.stored, scrub, self.code.readable)
 
     @cached_property
     def steps(self) -> JobSteps:

@@ -24,7 +24,7 @@ def declare(entry: Any, timezone: Any, deadline: float | None, backend: str) -> 
     """
     if not isinstance(entry.task, str) or not entry.task or entry.schedule is None:
         raise UntranslatableError("Expected a task name and a schedule. Correct the entry.")
-    timing = timing_of(entry.schedule, timezone, in_code=True)
+    timing = timing_of(entry.schedule, timezone)
     # missed="skip" drops a slot that is more than ON_TIME late, which is too strict for a longer deadline. Such an entry
     # gets "latest", and its deadline is checked when the job is sent.
     skips_late_slots = timing.cron and deadline is not None and deadline <= ON_TIME.total_seconds()

@@ -138,7 +138,6 @@ NUMBERS_BY_NAME: Final = {
 }
 # One comma-separated part of a field: "*" or "first-last", either with an optional "/step", or a single value.
 PART: Final = re.compile(r"(?:\*|(?P<first>\w+)-(?P<last>\w+))(?:/(?P<step>[1-9]\d{0,5}))?|(?P<single>\w+)", re.ASCII)
-WEEKS_OF_MONTH: Final = [list(range(first, first + 7)) for first in (1, 8, 15, 22)]
 
 
 def expand(field: str, text: str) -> set[int]:
@@ -170,30 +169,15 @@ def expand(field: str, text: str) -> set[int]:
     return values
 
 
-def to_cron(values: Mapping[str, Collection[int]], *, in_code: bool = False) -> str:
-    """
-    Return the cron expression for the values of each field. Raises UntranslatableError.
-
-    Pass `in_code` for a schedule that workers declare, rather than one that is imported. The caller must then apply
-    `Timing.with_both_days()`, which marks the expression so that the day of the month and the weekday must both match.
-    """
+def to_cron(values: Mapping[str, Collection[int]]) -> str:
+    """Return the cron expression for the values of each field. Raises UntranslatableError."""
     minute, hour, day, month, weekday = (
         _field_text(sorted(values[name]), valid_values) for name, valid_values in FIELDS.items()
     )
     # Celery requires both the day of the month and the weekday to match. Cron does so only if one of the two fields
-    # starts with "*".
-    if not (in_code or day.startswith("*") or weekday.startswith("*")):
-        days = sorted(values["day_of_month"])
-        if days not in WEEKS_OF_MONTH:
-            raise UntranslatableError(
-                f"Celery runs it when the day of the month ({day}) and the weekday ({weekday}) both match, but cron "
-                f'would run it when either does. Schedule it as "{minute} {hour} {day} {month} *" and let the task '
-                "check the weekday of current_slot()."
-            )
-        # Cron can express a weekday in one whole week of the month: a Monday from the 8th to the 14th is "1#2".
-        week = WEEKS_OF_MONTH.index(days) + 1
-        day = "*"
-        weekday = ",".join(f"{number}#{week}" for number in sorted(values["day_of_week"]))
+    # starts with "*", or the weekday with "+".
+    if not (day.startswith("*") or weekday.startswith("*")):
+        weekday = f"+{weekday}"
     return f"{minute} {hour} {day} {month} {weekday}"
 
 

@@ -121,13 +121,8 @@ def rounded(timing: Timing) -> Timing:
     return parse_timing("@daily" if every == day else f"0 */{every // hour} * * *", timezone=timing.timezone)
 
 
-def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
-    """
-    Translate an entry's `schedule`. Raises UntranslatableError or InvalidSchedule.
-
-    Pass `in_code` for a schedule that workers declare. Only such a one can require any day of the month together with a
-    weekday, because workers of 0.2.0 cannot read that syntax, and they also fire imported schedules.
-    """
+def timing_of(value: Any, timezone: Any) -> Timing:
+    """Translate an entry's `schedule`. Raises UntranslatableError or InvalidSchedule."""
     if isinstance(value, (int, float, timedelta)):
         return parse_timing(every=value, timezone=timezone)
     # Match the schedule's exact class, because a subclass can override is_due() and run at any time.
@@ -142,8 +137,8 @@ def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
                 "Its crontab has its own clock (nowfun), so its time zone is unknown. Declare it with "
                 "@recurring(..., timezone=...)."
             )
-        expression = to_cron({name: getattr(value, name) for name in FIELDS}, in_code=in_code)
-        return parse_timing(expression, timezone=timezone).with_both_days()
+        expression = to_cron({name: getattr(value, name) for name in FIELDS})
+        return parse_timing(expression, timezone=timezone)
     if class_name in ("solar", "clocked"):
         raise UntranslatableError(SOLAR if class_name == "solar" else ONCE)
     raise UntranslatableError(
@@ -192,7 +187,7 @@ def read_tables(alias: str, timezone: str) -> list[BeatEntry]:
 def _rows_by_id(alias: str, table: str) -> dict[int, Row]:
     connection = connections[alias]
     with connection.cursor() as cursor:
-        # Older releases have fewer columns, so select whichever exist.
+        # Older releases of django-celery-beat have fewer columns, so select whichever exist.
         cursor.execute(f"SELECT * FROM {connection.ops.quote_name(table)}")  # noqa: S608  # a constant
         names = [column[0] for column in cursor.description]
         rows = [dict(zip(names, values, strict=True)) for values in cursor.fetchall()]

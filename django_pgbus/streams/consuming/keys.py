@@ -40,7 +40,7 @@ class BlockedKeys:
     """
     The ordering keys whose entries cannot run yet, because an earlier entry with the same key is unfinished.
 
-    The earlier entry either awaits a retry, which may take long, or is in a range that a worker has leased.
+    The earlier entry either awaits a retry or halts the key, which may take long, or is in a range that a worker has leased.
     """
 
     by_retry_entry: set[str] = field(default_factory=set)

@@ -38,7 +38,7 @@ from django_pgbus.streams.stats.group_alarms import (
     alarms,
     failures_by_group,
 )
-from django_pgbus.streams.stats.group_states import GroupBackoff, GroupState, HaltReason, KeyFailure
+from django_pgbus.streams.stats.group_states import GroupBackoff, GroupState, HaltedKeys, HaltReason, KeyFailure
 from django_pgbus.streams.stats.holds import HeldByEntry, HeldByGap, HeldByLease, Hold, LeaseState, Writer, leases
 from django_pgbus.streams.stats.storage import PartitionState, Pin, handled_again, partitions, pins
 from django_pgbus.streams.stats.stream_states import StreamState, named, overview, stream, with_names, with_work
@@ -57,6 +57,7 @@ __all__ = [
     "GroupFailures",
     "GroupState",
     "HaltReason",
+    "HaltedKeys",
     "HeldByEntry",
     "HeldByGap",
     "HeldByLease",

@@ -53,6 +53,7 @@ class FailedEntrySummary:
     exception: str  # the path of the last error's class
     traceback: str
     due: bool  # whether `due_at` has passed
+    halts_key: bool  # whether it is a dead letter for which the later entries of its key wait
 
     @property
     def snoozed(self) -> bool:
@@ -112,9 +113,9 @@ def waiting_behind(entries: Iterable[FailedEntrySummary]) -> dict[int, Count]:
 
 
 def _makes_others_wait(entry: FailedEntrySummary) -> bool:
-    """Return whether the entry has been tried or is snoozed, unlike one that itself only waits for its key."""
-    if entry.status == "dead":  # Later entries do not wait for a dead letter.
-        return False
+    """Return whether the entry halts its key, retries or is snoozed, unlike one that itself only waits for its key."""
+    if entry.status == "dead":
+        return entry.halts_key
 
     # Retrying a dead letter resets `attempts`, but leaves `failed_at`.
     was_tried = entry.attempts != 0 or entry.failed_at is not None

@@ -18,7 +18,7 @@ from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stalls import STALLED_AFTER, Stall, find_stalls
 from django_pgbus.streams.stats.bounds import MAX_SCANNED_PER_GROUP, MAX_WATCHED_GROUPS, OVERVIEW_COUNT_LIMIT
-from django_pgbus.streams.stats.group_states import KeyFailure, key_failure_of
+from django_pgbus.streams.stats.group_states import HaltedKeys, KeyFailure, halted_keys_of, key_failure_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +61,7 @@ class Alarms:
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
     stalled: tuple[Stall, ...] = ()
     key_failures: tuple[KeyFailure, ...] = ()
+    halted_keys: tuple[HaltedKeys, ...] = ()  # `dead_within` omits none of these.
     retrying: Count | None = None  # Retrying entries are no problem in themselves, so they are counted only on request.
 
 
@@ -70,6 +71,7 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
     retrying = sum((Count.capped(row.retrying, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0))
     most_dead_first = sorted(rows, key=lambda row: -row.dead)
     key_failures = [key_failure_of(row, row.group) for row in rows]
+    halted_keys = [halted_keys_of(row, row.group, OVERVIEW_COUNT_LIMIT) for row in rows]
 
     # A group that was created moments ago cannot have stalled yet, and a halted one has its own alarm.
     stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.is_halted])
@@ -83,6 +85,7 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
         holding_expired=_groups_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
         key_failures=tuple(failure for failure in key_failures if failure is not None),
+        halted_keys=tuple(halted for halted in halted_keys if halted is not None),
         retrying=retrying if count_retrying else None,
     )
 

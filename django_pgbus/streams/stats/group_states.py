@@ -11,7 +11,7 @@ and its retry entries, including retried dead letters. Gaps, routed entries and 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from typing import Any
@@ -69,6 +69,26 @@ class KeyFailure:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HaltedKeys:
+    """The keys of one group that dead letters halt. `position`, `key` and `payload` are those of the first dead letter."""
+
+    stream_id: int
+    stream: str
+    group: str
+    handler: str
+    count: Count
+    position: int
+    # Neither is masked. The payload tells which parts of the key are sensitive, and is None if it is too large.
+    key: str = field(repr=False)
+    payload: str | None = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        """Return the group's name as "stream/group"."""
+        return f"{self.stream}/{self.group}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupState:
     """The state of one consumer group. Its counts stop at a limit."""
 
@@ -98,6 +118,9 @@ class GroupState:
     backoff: GroupBackoff | None = None
     stall: Stall | None = None
     key_failure: KeyFailure | None = None
+    halted_keys: HaltedKeys | None = None
+    dropped_entries: int = 0  # the entries that retention has removed before the group handled them
+    dropped_at: datetime | None = None  # when it last did
 
     @property
     def lag(self) -> int:
@@ -152,6 +175,26 @@ def group_state(
         backoff=_backoff(row),
         stall=stall,
         key_failure=key_failure_of(row, row.name),
+        halted_keys=halted_keys_of(row, row.name, count_limit),
+        dropped_entries=row.dropped_entries,
+        dropped_at=row.dropped_at,
+    )
+
+
+def halted_keys_of(row: Any, group_name: str, count_limit: int) -> HaltedKeys | None:
+    """Return the halted keys of a row of `GROUPS` or `ALARMS`, if it has any."""
+    if not row.halted_keys:
+        return None
+
+    return HaltedKeys(
+        stream_id=row.stream_id,
+        stream=row.stream,
+        group=group_name,
+        handler=row.handler,
+        count=Count.capped(row.halted_keys, count_limit),
+        position=row.halting_position,
+        key=row.halted_key,
+        payload=row.halting_payload,
     )
 
 

@@ -1,8 +1,8 @@
 """
 Describe the Python names at the documented import paths: their parameters, members and base classes.
 
-Undocumented members are described too, because the released list holds some. `surface.py` adds no more of them.
-The fact `stored` marks a name that rows, migrations or settings refer to, which is recorded even if it is undocumented.
+Undocumented members are described too, and `surface.py` leaves them out. A kind that begins with "stored-" marks a name that
+rows refer to.
 """
 
 import dataclasses
@@ -46,11 +46,6 @@ NAMES = {
 }
 # Users receive instances of these classes and never create them, so their constructors may change.
 RECEIVED = {".queues.message": "Delivery", ".tasks.tracing": "Running Sending"}
-# Migrations import these. The migrations themselves exercise their members.
-IMPORTED_BY_MIGRATIONS = {
-    ".queues.models": "ClockTimestamp JsonDocument NextId NextPosition",
-    ".streams.models": "TransactionId",
-}
 # Stored errors and workflow steps can name these classes, as well as those in `django_pgbus.exceptions`.
 STORED_EXCEPTIONS = {".management.cli.base": "UsageError"}  # raised in a task that calls the `pgbus` command
 # The package enqueues jobs of these tasks itself.
@@ -77,11 +72,11 @@ def describe():
             yield from function(path, value)
     for path, value in resolve(RECEIVED):
         yield from members(path, value)
-    for names in (IMPORTED_BY_MIGRATIONS, STORED_EXCEPTIONS, NAMED_IN_SETTINGS):
-        yield from ((f"python {path}", ["class", "stored"]) for path, cls in resolve(names) if inspect.isclass(cls))
+    yield from ((f"python {path}", ["class"]) for path, _ in resolve(NAMED_IN_SETTINGS))
+    yield from ((f"stored-exception {path}", []) for path, _ in resolve(STORED_EXCEPTIONS))
     for path, task in resolve(STORED_TASKS):
-        yield f"stored-task {path}", [f"stored-as={task.module_path}"]  # Workers of a release must find new jobs too.
-        yield from ((name, [*facts, "stored"]) for name, facts in function(path, task.func))
+        yield f"stored-task {path}", [f"stored-as={task.module_path}"]
+        yield from ((name.replace("python", "stored-task", 1), facts) for name, facts in function(path, task.func))
 
 
 def resolve(names_by_module):

@@ -150,6 +150,7 @@ def declare(shape):
         group=shape.name,
         batch_size=BATCH_SIZE if shape.size == "batch" else None,
         key=(lambda entry: entry.payload) if shape.order == "keyed" else None,
+        on_dead_letter="continue",  # test_halted_keys.py covers the halt, after which no group would reach the end.
         transactional=is_transactional,
         max_attempts=10,
         backoff=0,

@@ -8,7 +8,6 @@ import uuid
 import pytest
 import time_machine
 
-from django_pgbus.events import claiming
 from django_pgbus.events import processed_events as verbs
 from tests.events.races.claims import (
     beat,
@@ -105,7 +104,7 @@ def test_a_claim_made_by_a_host_with_a_wrong_clock_expires_on_time(minutes, mome
     execute(
         "UPDATE pgbus_messages SET leased_until = clock_timestamp() + interval '1 hour' WHERE id = %s", [duplicate.id]
     )
-    assert verbs.find([claiming.key_of(duplicate)])[event, ONCE].silent is False
+    assert verbs.find([verbs.key_of(duplicate)])[event, ONCE].silent is False
     pass_by(2 * moment)
     assert pick_up(duplicate).taken == [duplicate]
     comes_to_one_run(event, [duplicate])

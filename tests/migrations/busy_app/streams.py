@@ -1,35 +1,63 @@
-"""Each entry is handled by two keyed groups. Every tenth also leads to a job and an event."""
+"""Two keyed groups handle each entry. One of them enqueues a job of each kind and publishes an event."""
 
 from django.db import connection
 
-from django_pgbus import Stream, consume, publish, subscribe, task
+from django_pgbus import Stream, __version__, consume, ensures_uniqueness, limits_concurrency, publish, subscribe, task
 
 numbers = Stream("numbers")
 
 
 def record(kind, number):
+    """Store a call that lasts long enough to overlap with another."""
     with connection.cursor() as cursor:
-        cursor.execute("INSERT INTO calls VALUES (%s, %s)", [kind, number])
+        cursor.execute(
+            "INSERT INTO calls SELECT %s, %s, %s, statement_timestamp(), clock_timestamp() FROM pg_sleep(0.02)",
+            [kind, number, __version__],
+        )
 
 
 @task
-def job(number):
-    record("job", number)
+def plain(number, key):
+    record("plain", number)
 
 
-@subscribe("counted")
-def on_counted(event):
-    record("event", event.payload["number"])
+@ensures_uniqueness(key="one", strategy="while_executing")
+@task
+def unique(number, key):
+    record("unique", number)
 
 
-@consume(numbers, group="plain", key=lambda entry: entry.payload % 50)
-def plain(entry):
-    record("plain", entry.payload)
+@limits_concurrency(to=2, key="two")
+@task
+def limited(number, key):
+    record("limited", number)
 
 
-@consume(numbers, group="transactional", key=lambda entry: entry.payload % 50, transactional=True)
-def transactional(entry):
-    record("transactional", entry.payload)
-    if entry.payload % 10 == 0:
-        job.enqueue(entry.payload)
-        publish("counted", {"number": entry.payload})
+@limits_concurrency(to=1, key=lambda number, key: f"line {key}", ordered=True)
+@task
+def ordered(number, key):
+    record("ordered", number)
+
+
+@subscribe("counted.old", queue_name="@old")
+def on_counted_for_old(event):
+    record("event", event.payload)
+
+
+@subscribe("counted.new", queue_name="@new")
+def on_counted_for_new(event):
+    record("event", event.payload)
+
+
+@consume(numbers, group="plain", key=lambda entry: entry.payload["key"])
+def follow(entry):
+    record("entry", entry.payload["number"])
+
+
+@consume(numbers, group="transactional", key=lambda entry: entry.payload["key"], transactional=True)
+def fan_out(entry):
+    number, key, queue = (entry.payload[name] for name in ("number", "key", "queue"))
+    record("transactional entry", number)
+    for job in (plain, unique, limited, ordered):
+        job.using(queue_name=queue).enqueue(number, key)
+    publish(f"counted.{queue}", number)

@@ -14,5 +14,3 @@ TENANT_APPS = ["tests.site.routing.notes"]
 INSTALLED_APPS = SHARED_APPS + TENANT_APPS
 TENANT_MODEL = "customers.Client"
 TENANT_DOMAIN_MODEL = "customers.Domain"
-
-PGBUS = {"MIDDLEWARE": ["django_pgbus.contrib.tenants.TenantMiddleware"]}

@@ -34,6 +34,14 @@ def other_job_events(request):
         return job_events(request)
 
 
+def progress(request, id):
+    return live.job_response(request, id)
+
+
+async def async_progress(request, id):
+    return progress(request, id)
+
+
 def list_events(request):
     return live.stream_response(request, "notes", lambda entry: connection.schema_name)
 
@@ -43,5 +51,7 @@ urlpatterns = [
     path("job/", job_events),
     path("async/", async_job_events),
     path("other/", other_job_events),
+    path("progress/<id>/", progress),
+    path("async-progress/<id>/", async_progress),
     path("list/", list_events),
 ]

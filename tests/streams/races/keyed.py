@@ -50,6 +50,8 @@ def letter(entry: Any) -> Any:
 class Around:
     """Surroundings of a run; `meanwhile` is what others do while it waits for the first time."""
 
+    backoff_reason = ""
+
     def __init__(self, meanwhile: Any = None, patience: int = 1) -> None:
         self.meanwhile, self.patience = meanwhile, patience
 

@@ -118,7 +118,10 @@ def leaks(entry):
 
 
 def two_routed_groups() -> None:
-    for name, options in {"a": {"max_attempts": 1}, "b": {"max_attempts": 3, "sensitive": ["token"]}}.items():
+    for name, options in {
+        "a": {"max_attempts": 1, "readable": ["token"]},
+        "b": {"max_attempts": 3, "sensitive": ["token"]},
+    }.items():
         a_stream(name).append({"token": f"value-of-{name}"})
         consume(name, group="totals", route_to="mail", **options)(leaks)
         consume_stream(name)

@@ -69,38 +69,16 @@ def sender() -> Iterator[Callable[[int], float]]:
         nonlocal committed
         result = execute(sql, params, many, context)
         if "INSERT INTO pgbus_messages" in sql:
-            committed = on_server.pop() if on_server else time.time()
+            committed = time.time()
         return result
 
     def send(number: int) -> float:
         tasks.stamp.enqueue(number, **ARGUMENTS)
         return committed
 
-    with commit_times() as on_server, connection.execute_wrapper(note):
+    with connection.execute_wrapper(note):
         send(-1)  # the first one connects
         yield send
-
-
-@contextlib.contextmanager
-def commit_times() -> Iterator[list[float]]:
-    """
-    Collect the server's time between each commit and a notification in the same message.
-
-    The reply to such a message comes too late to mark the commit: the worker may already have the job.
-    """
-    times: list[float] = []
-    if not (follow_up := sys.modules.get("django_pgbus.postgres.follow_up")):  # Only 0.4.0 to 0.8.0 have it.
-        yield times
-        return
-    exchange = follow_up._Cursor._exchange
-
-    def timed(cursor: Any, message: str) -> Any:
-        results = exchange(cursor, message.replace("COMMIT;", "COMMIT; SELECT extract(epoch FROM clock_timestamp());"))
-        times.append(float(results.pop(follow_up.UP_TO_COMMIT).get_value(0, 0)))
-        return results
-
-    with mock.patch.object(follow_up._Cursor, "_exchange", timed):
-        yield times
 
 
 def send_delayed(count: int, first: float, gap: float) -> list[tuple[int, float]]:
@@ -115,9 +93,7 @@ def send_delayed(count: int, first: float, gap: float) -> list[tuple[int, float]
 def send_unheard(count: int, gap: float) -> list[tuple[int, float]]:
     """Enqueue tasks whose wake-up is lost, and return when each was committed."""
     rows = []
-    # In 0.4.0 to 0.8.0, the notification would otherwise travel with the insert.
-    apart = mock.patch("django_pgbus.queues.wake.Coalescer.is_calm", return_value=False, create=True)
-    with sender() as send, mock.patch("django_pgbus.queues.wake.notify"), apart:
+    with sender() as send, mock.patch("django_pgbus.queues.wake.notify"):
         for number in range(count):
             time.sleep(gap)
             rows.append((number, send(number)))

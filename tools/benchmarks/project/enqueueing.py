@@ -8,13 +8,9 @@ from collections.abc import Callable
 from django.db import connection
 
 from django_pgbus import enqueue_many
+from django_pgbus.queues import insert_sql
 from tools.benchmarks.payload import ARGUMENTS, TEXT
 from tools.benchmarks.project import driver, tasks
-
-try:
-    from django_pgbus.queues import insert_sql
-except ImportError:  # compare.py also runs this project on 0.4.0 and earlier.
-    from django_pgbus.queues import sql as insert_sql
 
 CHUNK = 1000
 COLUMNS = "INSERT INTO pgbus_messages (queue, priority, task, backend, payload)"

@@ -16,7 +16,7 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tools.chaos.run import ROOT, SERVER, as_json, tell
+from tools.chaos.run import SERVER, as_json, tell
 
 if TYPE_CHECKING:
     from tools.chaos.chaos import Found
@@ -30,16 +30,11 @@ def main(arguments: list[str] | None = None) -> int:
     add("--deploys", type=int, default=5, help="how many deploys to run, with consecutive seeds")
     add("--no-faults", action="store_true", help="kill no process, and do not restart PostgreSQL")
     add("--patience", type=float, default=90.0, help="seconds to wait when nothing makes progress")
-    add("--old-package", type=Path, default=ROOT, help="the folder with the django_pgbus that the old release uses")
-    add("--new-package", type=Path, default=ROOT, help="the same for the new release")
     add("--logs", type=Path, help="keep the generated code and the logs in this folder")
     add("--json", action="store_true", help="print the result as one JSON object on the last line")
     options = parser.parse_args(arguments)
     if options.deploys < 1:
         parser.error(f"--deploys must be at least 1, got {options.deploys}.")
-    for package in (options.old_package, options.new_package):
-        if not (package / "django_pgbus").is_dir():
-            parser.error(f"Expected a folder that contains django_pgbus, got {package}.")
 
     os.environ["PGBUS_EMBEDDED"] = "0"  # The scenario starts its own server.
     os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.support.settings"
@@ -57,8 +52,6 @@ def main(arguments: list[str] | None = None) -> int:
         range(options.seed, options.seed + options.deploys),
         logs=options.logs,
         faults=not options.no_faults,
-        old_package=options.old_package.resolve(),
-        new_package=options.new_package.resolve(),
         patience=options.patience,
     )
     tell(found)
@@ -73,13 +66,10 @@ def run(
     *,
     logs: Path | None,
     faults: bool = True,
-    old_package: Path = ROOT,
-    new_package: Path = ROOT,
     patience: float = 90.0,
 ) -> None:
     """Run the deploy of each seed on a new PostgreSQL server, and add the results to `found`."""
     from tests.processes.support.server import SETTINGS, Server
-    from tools.chaos.deploys.changes import NEW, OLD
     from tools.chaos.deploys.plan import FAULTS, draw
     from tools.chaos.deploys.scenario import Deploy
 
@@ -87,16 +77,16 @@ def run(
         server.stop()
         server.start()
 
-    began, packages = time.monotonic(), {OLD: old_package, NEW: new_package}
+    began = time.monotonic()
     for seed in seeds:
-        plan = draw(seed, faults=faults, handler_names=old_package == ROOT, migrates_first=old_package != new_package)
+        plan = draw(seed, faults=faults)
         server = Server(options={**SETTINGS, **SERVER})
         try:
             with tempfile.TemporaryDirectory(prefix="pgbus-chaos-") as temporary:
                 (parent := (logs or Path(temporary)).resolve()).mkdir(parents=True, exist_ok=True)
                 folder = Path(tempfile.mkdtemp(prefix=f"deploy-{seed}-", dir=parent))
                 database = {key: server.settings[key] for key in ("NAME", "HOST", "PORT", "USER", "PASSWORD")}
-                deploy = Deploy(plan, folder, database, packages, patience=patience, restart=restart)
+                deploy = Deploy(plan, folder, database, patience=patience, restart=restart)
                 for check, lines in deploy.run().items():
                     found.wrong.setdefault(f"deploy-{check}", []).extend(f"seed {seed}: {line}" for line in lines)
         finally:

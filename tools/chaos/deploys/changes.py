@@ -67,11 +67,10 @@ class Subject:
         return f"{self.name}_2" if self.code(release).renamed else self.name
 
 
-def draw_subjects(random: Random, *, handler_names: bool = True) -> list[Subject]:
-    """Return the changes of a deploy. Without `handler_names`, leave out those that pgbus 0.3.0 cannot declare."""
+def draw_subjects(random: Random) -> list[Subject]:
+    """Return the changes of a deploy."""
     kinds = (_handlers, _groups, _schedules, _limits, _ordered, _rates, _breakers, _tasks)
-    subjects = [subject for kind in kinds for subject in kind(random)]
-    return [one for one in subjects if handler_names or not (one.new and one.new.named)]
+    return [subject for kind in kinds for subject in kind(random)]
 
 
 def _coin(random: Random) -> bool:

@@ -28,13 +28,13 @@ class Plan:
     stops_overnight: bool  # whether the last worker is down during the day that passes after the deploy
 
 
-def draw(seed: int, *, faults: bool = False, handler_names: bool = True, migrates_first: bool = False) -> Plan:
-    """Return the deploy of a seed. A deploy that also upgrades pgbus needs `migrates_first`."""
+def draw(seed: int, *, faults: bool = False) -> Plan:
+    """Return the deploy of a seed."""
     random = Random(seed)
-    subjects = draw_subjects(random, handler_names=handler_names)
+    subjects = draw_subjects(random)
     steps = list(FORWARD)
     random.shuffle(steps)
-    while steps.index("stop_old") < steps.index("restart_old") or (migrates_first and steps[0] != "migrate_new"):
+    while steps.index("stop_old") < steps.index("restart_old"):
         random.shuffle(steps)
     if rolls_back := random.random() < 0.4:
         steps = steps[: random.randint(3, len(steps))]

@@ -17,20 +17,21 @@ from tests.support.waiting import until
 from tools.chaos.deploys.database import Database
 from tools.chaos.deploys.records import Shift
 
+ROOT: Final = Path(__file__).resolve().parents[3]
 LEASE: Final = 5.0
 TIMEOUT: Final = 120.0  # seconds for a process to start or stop
 
 
 class Host:
-    """Starts the processes of one release, with the django_pgbus package in the folder `package`."""
+    """Starts the processes of one release."""
 
-    def __init__(self, folder: Path, package: Path, database: Mapping[str, Any]) -> None:
+    def __init__(self, folder: Path, database: Mapping[str, Any]) -> None:
         self.folder = folder
         self.started: list[subprocess.Popen[str]] = []
         self.environment = {
             **os.environ,
             "DJANGO_SETTINGS_MODULE": "settings",
-            "PYTHONPATH": os.pathsep.join([str(folder), str(package)]),
+            "PYTHONPATH": os.pathsep.join([str(folder), str(ROOT)]),
             "DEPLOY_DATABASE": json.dumps(database),
             "DEPLOY_LEASE": str(LEASE),
         }

@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
 from random import Random
@@ -31,7 +31,7 @@ DAY: Final = timedelta(hours=26)  # longer than any work may wait for code
 
 class Deploy:
     """
-    One deploy in an empty database. `packages` has the folder that contains django_pgbus, for each release.
+    One deploy in an empty database.
 
     `patience` is how many seconds to wait while nothing makes progress. `restart` restarts PostgreSQL.
     """
@@ -41,14 +41,13 @@ class Deploy:
         plan: Plan,
         folder: Path,
         database: dict[str, Any],
-        packages: Mapping[str, Path],
         *,
         patience: float = 90.0,
         restart: Callable[[], None] | None = None,
     ) -> None:
         self.plan, self.folder, self.patience, self._restart = plan, folder, patience, restart
         self.database = Database(database)
-        self.hosts = {release: Host(folder / release, packages[release], database) for release in (OLD, NEW)}
+        self.hosts = {release: Host(folder / release, database) for release in (OLD, NEW)}
         self.workers: dict[str, Worker] = {}
         self.records = Records()
         self.random = Random(plan.seed)

@@ -74,6 +74,8 @@ def endings(records: Records, mixed: Mixed) -> Iterator[str]:
     # Cancelling a workflow, or discarding its dead letter, cancels its children too.
     discarded = [plan for id, plan in mixed.plans.items() if _how(records, id) in {"discarded", "expired"}]
     orphans = {child["token"] for plan in discarded for child in plan["children"]}
+    # Cancelling a debounced call cancels the waiting calls of its key, and each task has one key.
+    with_cancels = {plan["variant"] for id, plan in mixed.plans.items() if id in cancelled}
     for id, plan in mixed.plans.items():
         redriven, variant = (id, "retry") in mixed.actions, VARIANTS[plan["variant"]]
         fails = plan["behaviour"] in FAILING
@@ -83,6 +85,7 @@ def endings(records: Records, mixed: Mixed) -> Iterator[str]:
             "expired": "expires" in plan["using"],
             "discarded": id in cancelled
             or (id, "cancel") in mixed.actions
+            or (variant.extra == "debounce" and (id in records.successors or variant.name in with_cancels))
             or plan["token"] in orphans
             or mixed.links.get(id) in cancelled  # The link before it succeeded anyway, but the chain ends.
             or (redriven and "discard" in {variant.unique, variant.limit}),

@@ -11,12 +11,12 @@ from typing import Final
 from django_pgbus.breakers.policy import EXCUSED_WAITS
 from tools.chaos.causes import FREEZES, KILLS, Causes
 from tools.chaos.control_checks import PER, RATES
+from tools.chaos.key_order import NEVER, began_while_halted, claim_of, halts, leased_runs
 from tools.chaos.mix.checks import Mixed, Override
 from tools.chaos.mix.plans import LIMIT, LONGEST_WAIT, VARIANTS, Variant, declared_limit, limit_key, service
 from tools.chaos.records import Move, Records, Run
 from tools.chaos.tasks import FEW
 
-NEVER: Final = datetime.max.replace(tzinfo=UTC)
 PLANNED_STARTS: Final = timedelta(seconds=1)  # Starts that were planned before a rate was changed still happen.
 OPENING: Final = timedelta(seconds=0.5)  # The opening of a breaker is recorded before it commits.
 AT_MOST: Final = timedelta(seconds=LONGEST_WAIT)
@@ -24,24 +24,17 @@ AT_MOST: Final = timedelta(seconds=LONGEST_WAIT)
 RECOVERY_MARGIN: Final = timedelta(seconds=6)
 
 
-def _runs(records: Records, mixed: Mixed) -> list[Run]:
-    """Return the runs by their start, except those that began after their job had been taken from the process."""
-    runs = (run for run in records.runs if run.id in mixed.plans)
-    return sorted((run for run in runs if _claim(records, run)[1].at >= run.began), key=lambda run: run.began)
-
-
 def _claim(records: Records, run: Run) -> tuple[Move, Move]:
-    """Return the move that claimed a run's job, and the move that ended that claim."""
-    moves = records.moves[run.id]
-    claim = next(move for move in moves if move.leased and move.delivery == run.delivery)
-    later = moves[moves.index(claim) + 1 :]
-    return claim, next(move for move in later if not move.leased or move.delivery != run.delivery)
+    """Return the move that claimed a run's job, and the move that ended that claim. All jobs with a plan have ended."""
+    claim, end = claim_of(records, run)
+    assert end is not None
+    return claim, end
 
 
 def _in_turn(records: Records, mixed: Mixed) -> Iterator[tuple[Run, Run]]:
     """Yield each two consecutive runs of the jobs that one producer enqueued under one ordered key."""
     lines: dict[tuple[str, str], list[Run]] = defaultdict(list)
-    for run in _runs(records, mixed):
+    for run in leased_runs(records, mixed.plans):
         plan = mixed.plans[run.id]
         variant = VARIANTS[plan["variant"]]
         redriven = any(move.place == "dead" and move.at < run.began for move in records.moves[run.id])
@@ -62,24 +55,13 @@ def order(records: Records, mixed: Mixed) -> Iterator[str]:
             yield f"{first.limited}: #{second.id} ran at {second.began}, after the later job #{first.id}"
 
 
-def _halts(records: Records, mixed: Mixed) -> Iterator[tuple[int, datetime, datetime]]:
-    """Yield each dead letter that had to halt its key, with the start and the end of the halt."""
-    for id, plan in mixed.plans.items():
-        if VARIANTS[plan["variant"]].limit == "halt":
-            moves = records.moves[id]
-            for move, until in zip(moves, [*(move.at for move in moves[1:]), NEVER], strict=True):
-                if move.place == "dead":
-                    yield id, move.at, until
+def _halting_keys(mixed: Mixed) -> dict[int, str]:
+    return {id: limit_key(plan) for id, plan in mixed.plans.items() if VARIANTS[plan["variant"]].limit == "halt"}
 
 
 def halted(records: Records, mixed: Mixed) -> Iterator[str]:
     """Yield each run that began while a dead letter had to halt its key."""
-    runs = _runs(records, mixed)
-    for id, since, until in _halts(records, mixed):
-        key = limit_key(mixed.plans[id])
-        for run in runs:
-            if run.limited == key and since < run.began < until:
-                yield f"{key}: #{run.id} began at {run.began}, while #{id} was a dead letter"
+    return began_while_halted(records, _halting_keys(mixed))
 
 
 def _periods(mixed: Mixed, key: str) -> list[tuple[Override, Override]]:
@@ -120,7 +102,7 @@ def over_the_rate_override(records: Records, mixed: Mixed) -> Iterator[str]:
 
 def _probes(records: Records, mixed: Mixed) -> Iterator[list[Run]]:
     """Yield the runs of the jobs that were claimed and began while their breaker was open, for each such period."""
-    runs = [run for run in _runs(records, mixed) if VARIANTS[mixed.plans[run.id]["variant"]].breaker]
+    runs = [run for run in leased_runs(records, mixed.plans) if VARIANTS[mixed.plans[run.id]["variant"]].breaker]
     for key, since, until in mixed.open_breakers:
         yield [
             run
@@ -212,7 +194,7 @@ def situations(records: Records, mixed: Mixed) -> dict[str, int]:
     return {
         "ordered successors": sum(first.id != second.id for first, second in pairs),
         "ordered repeats": sum(first.id == second.id for first, second in pairs),
-        "halts": len(list(_halts(records, mixed))),
+        "halts": len(list(halts(records, _halting_keys(mixed)))),
         "paused limits": sum(key not in RATES for key in paused),
         "paused rates": sum(key in RATES for key in paused),
         "slots above the declared limit": sum(grant.held > LIMIT for grant in mixed.grants),

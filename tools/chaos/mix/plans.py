@@ -99,7 +99,6 @@ def _all_variants() -> list[Variant]:
         for variant in map(Variant._make, combinations)
         if variant.extra != "debounce" or not variant._replace(extra="").may_refuse
         if not (variant.ordered and (variant.extra == "debounce" or variant.unique == "while_executing"))
-        if not (variant.limit == "halt" and variant.unique)
     ]
 
 

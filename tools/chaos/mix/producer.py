@@ -172,7 +172,7 @@ def act_on_dead_letter(id: int, action: str) -> bool:
     # The command fails if another job has taken the dead letter's key or slot.
     with contextlib.suppress(CommandError), transaction.atomic():
         if execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s FOR UPDATE SKIP LOCKED", id):
-            call_command("pgbus", action, str(id), stdout=io.StringIO(), stderr=io.StringIO())
+            call_command("pgbus", action, str(id), "--yes", stdout=io.StringIO(), stderr=io.StringIO())
             execute("INSERT INTO chaos_actions VALUES (%s, %s)", id, action)
             return True
     return False

@@ -181,7 +181,7 @@ def _declare(variant: Variant) -> Any:
     if variant.limit:
         limit: dict[str, Any] = {"to": declared_limit(variant.limit), "key": lambda previous, plan: limit_key(plan)}
         if variant.ordered:
-            limit |= {"ordered": True, "on_dead_letter": variant.limit}
+            limit |= {"ordered": True, "on_dead_letter": "continue" if variant.limit == "continue" else None}
         elif variant.limit != "overridden":
             limit |= {"on_conflict": variant.limit}
         declared = limits_concurrency(**limit)(declared)

@@ -27,7 +27,7 @@ from tools.chaos.streams.tables import GROUPS, STREAM, queue_of
 
 OPEN_ENTRIES: Final = """
     SELECT (SELECT count(*) FROM pgbus_stream_leases)
-         + (SELECT count(*) FROM pgbus_stream_exceptions WHERE status <> 'dead')
+         + (SELECT count(*) FROM pgbus_stream_exceptions)
          + (SELECT coalesce(sum(pg_sequence_last_value('{log}_position') - claimed), 1) FROM pgbus_stream_cursors AS cursors
             JOIN pgbus_stream_groups AS groups ON groups.id = group_id
             WHERE to_regclass('pgbus_stream_' || stream_id) = '{log}'::regclass)
@@ -174,21 +174,16 @@ class Checker:
             found.repeated[group] = again
             found.unexplained += unexplained
         found.evidence = [line for missing in found.missing[:4] for line in self._evidence(missing)]
-        found.out_of_order = out_of_order(runs["keyed"], stubborn)
+        discarded = dict(execute("SELECT position, at FROM chaos_stream_discards"))
+        found.out_of_order = out_of_order(runs["keyed"], discarded)
         found.together = together(runs["keyed"], kills, tenures(self._claims("keyed")))
         found.together += claimed_twice(execute(RANGES)) + [
             f"{row} was taken from the living" for row in execute(ROBBED)
         ]
         self._read_messages(log)
-        dead = set(
-            execute(
-                "SELECT groups.name, position FROM pgbus_stream_exceptions AS exception"
-                " JOIN pgbus_stream_groups AS groups ON groups.id = exception.group_id"
-            )
-        )
-        wanted = {("keyed", position) for position in stubborn}
-        found.dead = len(dead)
-        found.wrong_dead = [f"{one}" for one in sorted(dead ^ wanted)]
+        left_behind = {position for (position,) in execute("SELECT position FROM pgbus_stream_exceptions")}
+        found.dead = len(discarded)
+        found.wrong_dead = [f"{position}" for position in sorted((discarded.keys() ^ stubborn) | left_behind)]
         ((head,),) = execute(f"SELECT coalesce(pg_sequence_last_value('{self.log}_position'), 0)")
         found.wrong_cursors = [
             f"{name}: {claimed}, {committed} of {head}"

@@ -18,7 +18,7 @@ from tools.chaos.recording import note_process
 from tools.chaos.streams.tables import PARTITION, STREAM, queue_of
 
 MOST: Final = 1000  # attempts: the kills are many
-STUBBORN: Final = 3  # runs, then one that always fails is a dead letter
+STUBBORN: Final = 3  # runs, then one that always fails is a dead letter, which halts its key
 
 Stream(STREAM, partition_size=PARTITION)
 

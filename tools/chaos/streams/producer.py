@@ -96,7 +96,7 @@ class Producer(Sender):
             "id": self._number * 10**9 + self._count,
             "key": self.random.randrange(KEYS),
             "amount": self.random.randrange(1000),
-            "fails": STUBBORN if chance < 0.002 else self.random.choice((1, 2)) if chance < 0.02 else 0,
+            "fails": STUBBORN if chance < 0.01 else self.random.choice((1, 2)) if chance < 0.03 else 0,
             "seconds": self.random.uniform(0, 0.002),
         }
 

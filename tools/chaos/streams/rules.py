@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import Final, NamedTuple
@@ -123,15 +123,17 @@ def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tu
     return again, unexplained
 
 
-def out_of_order(runs: Sequence[Ran], stubborn: set[int]) -> list[str]:
-    """Return each entry that first started before the previous entry of its key had succeeded or failed permanently."""
+def out_of_order(runs: Sequence[Ran], discarded: Mapping[int, datetime]) -> list[str]:
+    """
+    Return each entry that first started before the previous entry of its key had succeeded or was discarded.
+
+    A dead letter must therefore halt its key. `discarded` has the time of each discard, by position.
+    """
     first: dict[int, Ran] = {}
-    through: dict[int, datetime] = {}
+    through = dict(discarded)
     for run in runs:
         first.setdefault(run.position, run)
-        if run.position in stubborn:
-            through[run.position] = run.ended or run.began
-        elif run.ended and not run.failed:
+        if run.ended and not run.failed:
             # A frozen run may end after the run that has taken over from it.
             through[run.position] = min(run.ended, through.get(run.position, run.ended))
     wrong = []

@@ -26,6 +26,7 @@ CREATE: Final = """
         ended timestamptz,
         failed boolean NOT NULL DEFAULT false
     );
+    CREATE TABLE chaos_stream_discards (position bigint NOT NULL, at timestamptz NOT NULL DEFAULT clock_timestamp());
     CREATE TABLE chaos_stream_kills (pid int NOT NULL, after timestamptz NOT NULL, before timestamptz NOT NULL);
     CREATE TABLE chaos_stream_ends (group_id bigint, low bigint, high bigint, at timestamptz DEFAULT clock_timestamp());
     CREATE TABLE chaos_stream_alone (

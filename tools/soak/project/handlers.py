@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from datetime import timedelta
 from typing import Any
 
 from django_pgbus import Stream, consume, subscribe
@@ -12,7 +13,7 @@ from tools.soak.run_log import log_run
 
 LEDGER = Stream(
     "ledger",
-    retention=float(os.environ["SOAK_RETENTION"]),
+    retention=timedelta(seconds=float(os.environ["SOAK_RETENTION"])),
     partition_size=int(os.environ["SOAK_PARTITION"]),
 )
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+from datetime import timedelta
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import django
 
 _url = urlsplit(os.environ["SOAK_DSN"])
-_retention = float(os.environ["SOAK_RETENTION"])
+_retention = timedelta(seconds=float(os.environ["SOAK_RETENTION"]))
 
 SECRET_KEY = "only for the soak"
 USE_TZ = True

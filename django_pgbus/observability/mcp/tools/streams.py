@@ -123,8 +123,8 @@ class FailedEntryInfo:
     """
     A stream entry that failed, is snoozed until `due_at`, or waits for an earlier entry with the same key.
 
-    `status` is `ready`, `running` or `dead`. `payload` and `traceback` are redacted unless the caller asked for them
-    and the server allows it.
+    `status` is `ready`, `running` or `dead`. With `halts_key`, the later entries of a dead letter's key wait until it is
+    retried or discarded. `payload` and `traceback` are redacted unless the caller asked for them and the server allows it.
     """
 
     id: int
@@ -135,6 +135,7 @@ class FailedEntryInfo:
     due_at: datetime
     failed_at: datetime | None
     key: str
+    halts_key: bool
     exception: str
     payload: str
     traceback: str
@@ -275,7 +276,7 @@ def _failed_entry(
     if details:
         failed = details[0]
         stored_payload = stats.content(stream.id, details[0]).payload
-    elif failed.key and sensitive_names and stream.has_log:
+    elif failed.key and stream.has_log:
         # The entry's key is shown even if the payload is not, and may contain one of the payload's sensitive values.
         # Read the payload from the stream's table (its log), only to learn which values to mask in the key.
         stored_payload = stats.payloads(stream.id, [failed.id], MAX_PREVIEWED_BYTES).get(failed.id)
@@ -297,6 +298,7 @@ def _failed_entry(
         due_at=formatting.known_utc(failed.due_at),
         failed_at=formatting.utc(failed.failed_at),
         key=formatting.name(failed.key or ""),
+        halts_key=failed.halts_key,
         exception=payloads.exception_class(failed.exception),
         payload=payload,
         traceback=payloads.text(failed.traceback, show=show_payload),

@@ -48,6 +48,7 @@ def after_workers(enqueue, jobs):
 
 def after_upgrade(jobs):
     """Act on the migrated data before the worker starts, and return what was seen."""
+    tasks.reindex.enqueue("replaced while the key is held", 7)
     jobs["save 3"] = tasks.reindex.enqueue("save 3", 7).id
     [log] = pgbus("show", jobs["logged privately"])["logs"]
     return {

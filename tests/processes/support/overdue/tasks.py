@@ -1,4 +1,4 @@
-"""Tasks that hold a key, and end while an asyncio task of theirs goes on making calls in threads."""
+"""Tasks that hold a key, and end while an asyncio task of theirs goes on in a thread."""
 
 from __future__ import annotations
 
@@ -14,12 +14,19 @@ from django_pgbus import limits_concurrency, task
 from tests.processes.support.tasks import arecord
 
 TIMEOUT_SECONDS = getattr(settings, "OVERDUE_TIMEOUT", None)
+READ_SECONDS = getattr(settings, "OVERDUE_READ_SECONDS", 600)
 _readers = set()
+
+
+def _wait_for_message():
+    deadline = time.monotonic() + READ_SECONDS
+    while time.monotonic() < deadline:
+        time.sleep(0.05)
 
 
 async def _read():
     while True:
-        await asyncio.to_thread(time.sleep, 0.05)
+        await asyncio.to_thread(_wait_for_message)
 
 
 async def fail_beside_reader(name):

@@ -5,3 +5,8 @@ from tests.site.routing.notes.tasks import note
 @subscribe("note.requested")
 def handler(event):
     note("handler")
+
+
+@subscribe("order.paid", idempotent=True)
+def once(event):
+    return None

@@ -60,6 +60,17 @@ def unique(id):
     note("unique")
 
 
+@pgbus.ensures_uniqueness(key=lambda key: key, on_conflict="discard")
+@task
+def unique_where(key):
+    return schema()
+
+
+@task
+def receives(key):
+    return pgbus.workflows.receive("it", key=key)
+
+
 def schema():
     with connection.cursor() as cursor:
         cursor.execute("SELECT current_schema()")

@@ -15,4 +15,5 @@ PGBUS = {
     "POLL_INTERVAL": 0.25,
     "MAX_ATTEMPTS": 3,
     "BACKOFF_BASE": 0,
+    "NOT_RENAMED": ["schedule_remove"],  # The schedule that the same deploy adds has its module and timing.
 }

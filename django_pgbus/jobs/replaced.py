@@ -1,0 +1,48 @@
+"""
+Follow a debounced call to the job that runs for it.
+
+A replaced job is archived as discarded, with a note that names its successor. That job may have been replaced in turn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from django_pgbus.jobs import sql
+from django_pgbus.jobs.constraints import parse_or_empty
+from django_pgbus.jobs.outcomes import FoundJobRow
+from django_pgbus.queues import requirements
+
+MAX_FOLLOWED_AT_ONCE: Final = 10_000
+_NOTE_START: Final = "Replaced by job "
+
+
+def note(successor_id: int) -> str:
+    """Return the note with which a replaced job is archived."""
+    return f"{_NOTE_START}{successor_id}."
+
+
+def is_debounced(job: FoundJobRow) -> bool:
+    """Return whether the job's task was debounced when the job was enqueued."""
+    return requirements.DEBOUNCE in parse_or_empty(job.constraints).requires
+
+
+def last_successors(ids: Collection[int]) -> dict[int, int]:
+    """Return {id: id of its last successor} for the debounced calls among these jobs that were merged."""
+    if not ids:
+        return {}
+    pattern = f"^{_NOTE_START}([0-9]{{1,18}})[.]$"
+    return dict(sql.LAST_SUCCESSORS.tuples(ids=list(ids), pattern=pattern, limit=MAX_FOLLOWED_AT_ONCE))
+
+
+def job_that_runs(id: int) -> FoundJobRow | None:
+    """Return the row of a job or, if it is a debounced call that was merged, of its last successor."""
+    job: FoundJobRow | None = sql.FIND.row(id=id)
+    # The successor may itself be replaced between two statements.
+    while job and job.note.startswith(_NOTE_START) and (successor_id := last_successors([job.id]).get(job.id)):
+        successor = sql.FIND.row(id=successor_id)
+        if successor is None:
+            break
+        job = successor
+    return job

@@ -1,0 +1,71 @@
+"""
+Merge debounced calls that no worker has claimed.
+
+The claim of the oldest call would merge them anyway. Doing so earlier keeps the list of delayed jobs short during a long
+wait, and lets `cancel()` and the test helpers treat the calls as one job.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import Final
+
+from django_pgbus.jobs import constraints
+from django_pgbus.limits.newest import reading, sql
+from django_pgbus.limits.newest.choosing import Chooser
+from django_pgbus.limits.newest.reading import Key
+from django_pgbus.limits.newest.replacing import replace_older
+from django_pgbus.postgres.idle_transactions import atomically
+
+MAX_ROWS_PER_SWEEP: Final = 10_000  # the delayed jobs that one sweep reads
+KEYS_PER_TRANSACTION: Final = 100
+_BEFORE_ALL_HASHES: Final = 1 - 2**63  # The lowest bigint cannot be written as a literal with a cast.
+
+
+def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
+    """
+    Merge the oldest jobs of these debounce keys, and return how many were replaced.
+
+    Locks: messages, delayed, semaphore_slots, blocked_executions (all skipping), uniqueness_keys.
+    """
+    chooser = Chooser(claimed=(), paused=set(), keeps_place=keeps_place)
+    replaced_count = 0
+    remaining = iter(sorted(keys))
+    while some_keys := list(islice(remaining, KEYS_PER_TRANSACTION)):
+        pages = {key: page for key, page in reading.pages_of(some_keys).items() if chooser.merges(page.jobs)}
+        if pages:
+            result = atomically(partial(replace_older, pages, chooser))
+            replaced_count += sum(len(merge.replaced) for merge in result.merges)
+    return replaced_count
+
+
+def merge_into_last(stored_constraints: Iterable[str | None]) -> None:
+    """Merge all waiting calls with the debounce keys of these jobs, even the oldest, so that one job is left of each."""
+    keys = _debounce_keys(stored_constraints)
+    while merge_page(keys, keeps_place=False) >= reading.PAGE_SIZE // 2:  # Otherwise no further page is worth reading.
+        pass
+
+
+def _debounce_keys(stored_constraints: Iterable[str | None]) -> set[Key]:
+    return {key for text in stored_constraints if (key := Key.of("", constraints.parse_or_empty(text)))}
+
+
+@dataclass
+class CallSweep:
+    """Merges the calls that are still debouncing, and continues each time with the keys after the last."""
+
+    _after: int = _BEFORE_ALL_HASHES
+
+    def sweep(self) -> int:
+        """
+        Merge a page of jobs for each of the next keys that has several calls, and return how many were replaced.
+
+        Locks: messages, delayed, semaphore_slots, blocked_executions (all skipping), uniqueness_keys.
+        """
+        rows = sql.WAITING_CALLS.rows(after=self._after, limit=MAX_ROWS_PER_SWEEP)
+        has_more = sum(row.jobs for row in rows) == MAX_ROWS_PER_SWEEP
+        self._after = rows[-1].hash if has_more else _BEFORE_ALL_HASHES
+        return merge_page(_debounce_keys(row.constraints for row in rows if row.calls > 1))

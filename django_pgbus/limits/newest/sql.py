@@ -1,0 +1,306 @@
+"""
+The SQL statements that find and replace the jobs of a `debounce` or `keep_last` key. None of them waits for a lock.
+
+A job's `place` is the name of its table without "pgbus_". Its `version` changes whenever its row is changed or moved.
+"""
+
+from django_pgbus.formats.document import PLAIN_PREFIX
+from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import JOB, NEWEST_KEY, NEWEST_WINS, job
+
+PLACES = ("messages", "delayed", "blocked_executions")
+
+_HOLDS_KEY = """EXISTS (
+    SELECT FROM pgbus_uniqueness_keys AS held WHERE held.message_id = job.id AND held.delivery = job.delivery OFFSET 0
+)"""
+# An operator has released the key of this running job, so that others can run beside it. A suspect has `started` from its
+# claim on, before it has taken its key.
+_IS_RELEASED = f"(job.leased_until IS NOT NULL AND job.started AND NOT job.suspect AND NOT {_HOLDS_KEY})"
+_STEPS = "SELECT FROM pgbus_steps AS step WHERE step.job_id = job.id"
+
+
+def _oldest_in(place: str, condition: str, **columns: str) -> str:
+    """
+    Return the query for the oldest jobs in one table of the key `wanted`, which is a row of the enclosing statement.
+
+    `columns` has the values that depend on the table. `id + 0` makes the planner use the partial index instead of the
+    primary key. It cannot see the value of the LIMIT, so it reads in index order even if it expects few rows.
+    """
+    defaults = {
+        "waits_for": "''",
+        "awaited_key": "''",
+        "claimed_at": "NULL::bigint",
+        "is_leased": "false",
+        "is_running": "false",
+        "is_suspect": "false",
+        "is_cancelled": "false",
+    }
+    of_table = ", ".join(f"{value} AS {name}" for name, value in (defaults | columns).items())
+    # Only a payload's options and chain matter here. A plain payload has neither, so its arguments are not sent.
+    return f"""(
+        SELECT '{place}' AS place, xmin::text AS version, id, task, queue, priority, delivery, attempts, batch_id,
+               enqueued_at, constraints::text, errors::text,
+               CASE WHEN NOT starts_with(payload::text, '{PLAIN_PREFIX}') THEN payload::text END AS payload, {of_table}
+        FROM pgbus_{place} AS job
+        WHERE {NEWEST_KEY} = wanted.hash AND {NEWEST_WINS} AND {condition}
+        ORDER BY id + 0
+        LIMIT (SELECT %(limit)s::int)
+    )"""
+
+
+_READY_OR_RUNNING = _oldest_in(
+    "messages",
+    f"NOT {_IS_RELEASED}",
+    claimed_at="CASE WHEN leased_until IS NOT NULL THEN (extract(epoch FROM claimed_at) * 1000000)::bigint END",
+    is_leased="leased_until IS NOT NULL",
+    is_running=f"leased_until IS NOT NULL AND {_HOLDS_KEY}",
+    is_suspect="suspect",
+    is_cancelled="discard_requested",
+)
+_DELAYED = _oldest_in("delayed", "reason <> 'scheduled'", waits_for="reason")
+# A parked job with a due time that has never been claimed is scheduled for later.
+_PARKED = _oldest_in(
+    "blocked_executions",
+    "(due_at IS NULL OR delivery > 0) IS TRUE",
+    waits_for="waits_for",
+    awaited_key="key",
+    is_suspect="suspect",
+)
+_DEAD = _oldest_in("dead_letters", "superseded_by IS NULL")
+
+# Read the oldest unfinished jobs of each key, and its dead letters that no job has superseded yet. `keys` are JSON
+# strings, and a debounce key has an empty task. One snapshot finds a job that is moving between tables exactly once.
+JOBS_OF_KEYS = Statement(
+    sql=f"""
+    SELECT wanted.nth, job.*, extract(epoch FROM statement_timestamp())::float8 AS now,
+           EXISTS ({_STEPS} OFFSET 0) AS has_steps,
+           EXISTS ({_STEPS} AND (step.batch_id IS NOT NULL) IS TRUE OFFSET 0) AS has_children
+    FROM (
+        SELECT nth, hashtextextended(key, hashtextextended(task, 0)) AS hash
+        FROM unnest((SELECT %(tasks)s::text[]), (SELECT %(keys)s::text[])) WITH ORDINALITY AS given (task, key, nth)
+    ) AS wanted
+    CROSS JOIN LATERAL (
+        (SELECT * FROM ({_READY_OR_RUNNING} UNION ALL {_DELAYED} UNION ALL {_PARKED}) AS unfinished
+         ORDER BY id LIMIT (SELECT %(limit)s::int))
+        UNION ALL {_DEAD}
+    ) AS job
+    """
+)
+
+# For each key, one job of each task that is parked behind an older job. Several tasks may share a uniqueness key.
+PARKED_TASKS = Statement(
+    sql="""
+    SELECT DISTINCT ON (wanted.key, parked.task) parked.task, parked.constraints::text
+    FROM unnest((SELECT %(keys)s::text[])) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT task, constraints
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = %(waits_for)s::text AND blocked.key = wanted.key AND blocked.due_at IS NULL
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT %(limit)s::int
+    ) AS parked
+    """
+)
+
+# Read a page of the delayed jobs that follow the hash `after`, and count the debounced calls of each key.
+WAITING_CALLS = Statement(
+    sql=f"""
+    SELECT hash, count(*) AS jobs, count(*) FILTER (WHERE reason = 'debounced') AS calls,
+           min(constraints::text) AS constraints
+    FROM (
+        SELECT {NEWEST_KEY} AS hash, reason, constraints
+        FROM pgbus_delayed
+        WHERE {NEWEST_KEY} > %(after)s::bigint AND {NEWEST_WINS} AND reason <> 'scheduled'
+        ORDER BY {NEWEST_KEY}
+        LIMIT (SELECT %(limit)s::int)
+    ) AS page
+    GROUP BY hash
+    ORDER BY hash
+    """
+)
+# Whether the sweep that runs WAITING_CALLS may have work. ORDER BY makes the planner use the partial index.
+HAS_WAITING_CALLS = f"""(
+    SELECT true FROM pgbus_delayed WHERE {NEWEST_WINS} AND reason <> 'scheduled' ORDER BY {NEWEST_KEY} LIMIT 1
+) IS TRUE"""
+
+# An override of 0 pauses a concurrency key or a rate key.
+PAUSED_LIMITS = Statement(
+    sql="""
+    SELECT pause.kind, pause.key
+    FROM pgbus_limit_overrides AS pause
+    WHERE pause.kind IN ('semaphore', 'rate')
+      AND pause.key = ANY (%(keys)s::text[])
+      AND pause.value = 0
+    """
+)
+
+# --- Lock the jobs ----------------------------------------------------------------------------------------------
+
+
+def _lock_in(place: str) -> Statement:
+    return Statement(
+        sql=f"""
+        SELECT job.id, job.xmin::text AS version
+        FROM pgbus_{place} AS job
+        WHERE job.id = ANY (%(ids)s::bigint[])
+        ORDER BY job.id
+        FOR UPDATE OF job SKIP LOCKED
+        """,
+        locks=(place,),
+    )
+
+
+LOCK = {place: _lock_in(place) for place in PLACES}
+
+# Lock the slots of these jobs, and return the jobs that must be left alone: another transaction has locked their slot, or
+# they have taken their key since they were read. Taking a key does not change a job's row, but needs the lock on it.
+LOCK_SLOTS_UNLESS_BUSY = Statement(
+    sql=f"""
+    WITH locked AS MATERIALIZED (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        FOR UPDATE OF slot SKIP LOCKED
+    )
+    SELECT slot.message_id
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (%(ids)s::bigint[])
+      AND slot.message_id <> ALL (ARRAY(SELECT message_id FROM locked))
+    UNION ALL
+    SELECT job.id FROM pgbus_messages AS job WHERE job.id = ANY (%(ids)s::bigint[]) AND {_HOLDS_KEY}
+    """,
+    locks=("semaphore_slots",),
+)
+
+# --- Change the jobs that the transaction has locked ------------------------------------------------------------
+
+
+def _without_claim(place: str) -> str:
+    """Return the attempts of `job` without the one that its claim, if it has one, has counted."""
+    return "job.attempts - (job.leased_until IS NOT NULL)::int" if place == "messages" else "job.attempts"
+
+
+def _inherit_in(place: str) -> Statement:
+    """Return the statement that stores what successors inherit. `attempts` is the number to add, and NULL keeps a value."""
+    due_at = ", due_at = least(job.due_at, to_timestamp(heir.due_by))" if place == "delayed" else ""
+    return Statement(
+        sql=f"""
+        UPDATE pgbus_{place} AS job
+        SET attempts = job.attempts + heir.attempts,
+            errors = coalesce(heir.errors::jsonb, job.errors),
+            constraints = heir.constraints::json,
+            payload = coalesce(heir.payload::json, job.payload){due_at}
+        FROM unnest(%(ids)s::bigint[], %(attempts)s::int[], %(errors)s::text[], %(constraints)s::text[],
+                    %(payloads)s::text[], %(due_by)s::float8[]) AS heir (id, attempts, errors, constraints, payload, due_by)
+        WHERE job.id = ANY (%(ids)s::bigint[]) AND job.id = heir.id
+        """,
+        locks=(place,),
+        again=(place,),
+    )
+
+
+def _take_claim_from(place: str) -> Statement:
+    """
+    Return the statement that gives each job in `ids` the lease and queue position of the claimed job in `claimed_ids`.
+
+    The job gets a new delivery number, so that a worker which has claimed it too can no longer start it.
+    """
+    claim = "position, started, leased_until, ready_at, claimed_at, worker"
+    columns = job("moved", delivery="greatest(moved.delivery + 1, claimed.delivery)", attempts="moved.attempts + 1")
+    return Statement(
+        sql=f"""
+        WITH moved AS (
+            DELETE FROM pgbus_{place} AS job
+            WHERE job.id = ANY (%(ids)s::bigint[])
+            RETURNING {job("job", attempts=_without_claim(place))}
+        )
+        INSERT INTO pgbus_messages ({JOB}, {claim})
+        SELECT {columns}, {claim}
+        FROM moved
+        CROSS JOIN LATERAL (
+            SELECT delivery, {claim}
+            FROM pgbus_messages
+            WHERE id = (%(claimed_ids)s::bigint[])[array_position(%(ids)s::bigint[], moved.id)]
+            OFFSET 0
+        ) AS claimed
+        RETURNING id, priority, task, backend, payload::text, delivery, attempts, errors::text, constraints::text,
+                  enqueued_at
+        """,
+        locks=(place,),
+        again=(place,),
+    )
+
+
+def _archive_from(place: str) -> Statement:
+    """Return the statement that archives replaced jobs. Each note names the job's successor."""
+    return Statement(
+        sql=f"""
+        WITH removed AS (
+            DELETE FROM pgbus_{place} AS job
+            WHERE job.id = ANY (%(ids)s::bigint[])
+            RETURNING {job("job", attempts=_without_claim(place))}
+        )
+        INSERT INTO pgbus_archive ({JOB}, outcome, note)
+        SELECT {JOB}, 'discarded', (%(notes)s::text[])[array_position(%(ids)s::bigint[], id)]
+        FROM removed
+        """,
+        locks=(place,),
+        again=(place,),
+    )
+
+
+INHERIT = {place: _inherit_in(place) for place in PLACES}
+TAKE_CLAIM = {place: _take_claim_from(place) for place in PLACES}
+ARCHIVE = {place: _archive_from(place) for place in PLACES}
+
+# Give each job in `ids` the slot of the job in `claimed_ids`, if that is a slot of its own concurrency key and it has none.
+PASS_SLOTS = Statement(
+    sql="""
+    UPDATE pgbus_semaphore_slots AS slot
+    SET message_id = heir.id
+    FROM unnest(%(claimed_ids)s::bigint[], %(ids)s::bigint[], %(keys)s::text[]) AS heir (claimed_id, id, key)
+    WHERE slot.message_id = ANY (%(claimed_ids)s::bigint[])
+      AND slot.message_id = heir.claimed_id
+      AND (slot.key = heir.key) IS TRUE
+      AND NOT EXISTS (SELECT FROM pgbus_semaphore_slots AS own WHERE own.message_id = heir.id OFFSET 0)
+    """,
+    locks=("semaphore_slots",),
+    again=("semaphore_slots",),
+)
+
+# The same for the reservation of a uniqueness key. A locked one is left to `end()`, which frees it.
+PASS_RESERVATIONS = Statement(
+    sql="""
+    UPDATE pgbus_uniqueness_keys AS held
+    SET message_id = (%(ids)s::bigint[])[array_position(%(claimed_ids)s::bigint[], held.message_id)]
+    WHERE held.key = ANY (ARRAY(
+        SELECT reserved.key
+        FROM pgbus_uniqueness_keys AS reserved
+        WHERE reserved.message_id = ANY (%(claimed_ids)s::bigint[])
+          AND reserved.key = (%(keys)s::text[])[array_position(%(claimed_ids)s::bigint[], reserved.message_id)]
+          AND reserved.delivery IS NULL
+        FOR UPDATE OF reserved SKIP LOCKED
+    ))
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# --- Dead letters -----------------------------------------------------------------------------------------------
+
+# Record that a newer job of its key has gone ahead of each dead letter. The mark outlasts that job's place in the archive.
+MARK_SUPERSEDED = Statement(
+    sql="""
+    UPDATE pgbus_dead_letters AS letter
+    SET superseded_by = (%(newer_ids)s::bigint[])[array_position(%(ids)s::bigint[], letter.id)]
+    WHERE letter.id = ANY (ARRAY(
+        SELECT id FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[]) ORDER BY id FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("dead_letters",),
+)
+
+SUPERSEDED = Statement(
+    sql="""
+    SELECT id, superseded_by FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[]) AND superseded_by IS NOT NULL
+    """
+)

@@ -1,0 +1,230 @@
+"""
+Decide which claimed job of a `debounce` or `keep_last` key may go on to its limits, and promote those that had to wait.
+
+This precedes all other checks of a claim, so that they see the successor and not the job that it has replaced. If a key has
+only the claimed job, it takes one statement.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from django_pgbus import signals
+from django_pgbus.concurrency.policy import BoundLimit
+from django_pgbus.conf import get_settings
+from django_pgbus.jobs import blocked_executions, constraints
+from django_pgbus.jobs.blocked_executions import ParkRequest
+from django_pgbus.jobs.claim import lock_leased
+from django_pgbus.jobs.constraints import Bound
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
+from django_pgbus.limits import parking
+from django_pgbus.limits.debounce.policy import BoundDebounce
+from django_pgbus.limits.newest import reading, sql
+from django_pgbus.limits.newest.choosing import Chooser, ahead_of
+from django_pgbus.limits.newest.reading import WAITS_FOR, Job, Key, Page, key_while_running
+from django_pgbus.limits.newest.replacing import Replaced, replace_older
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import atomically
+from django_pgbus.postgres.timeouts import all_or_each
+from django_pgbus.postgres.values import texts
+from django_pgbus.queues.message import Delivery
+
+# Merging stops after this share of a lease. It occupies the consumer thread, which must send the heartbeat if the
+# heartbeat's own thread cannot get a connection. A longer merge could then let leases expire.
+MAX_LEASE_SHARE: Final = 0.25
+# How long after its claim a job waits for the locks on newer jobs, as while another worker claims them. It then runs itself.
+MAX_LOCK_WAIT_SECONDS: Final = 1.0
+
+
+def choose_among_claimed(deliveries: Sequence[Delivery]) -> PickedUp:
+    """
+    Replace and park claimed jobs, so that at most one of each key goes on. The result lists the others, and the successors.
+
+    Merging, parking and marking dead letters are separate transactions.
+
+    Locks: messages, delayed, dead_letters, semaphore_slots, blocked_executions, uniqueness_keys.
+    """
+    claims = _Claims(deliveries)
+    if not claims.key_by_job:
+        return claims.picked
+
+    deadline = time.monotonic() + get_settings().VISIBILITY_TIMEOUT * MAX_LEASE_SHARE
+    pages: dict[Key, Page] = {}
+    changed = claims.keys()
+    while changed:
+        fresh = reading.pages_of(sorted(changed))
+        is_first = not pages
+        # Later calls arrive all the time, so a key is merged again only if its last page was full.
+        to_merge = {key: page for key, page in fresh.items() if is_first or pages[key].is_full}
+        pages |= fresh
+        changed = claims.merge(to_merge) if is_first or time.monotonic() < deadline else set()
+
+    claims.park_or_pass(pages)
+    return claims.picked
+
+
+class _Claims:
+    """The claimed jobs that have such a key and are still to be decided."""
+
+    def __init__(self, deliveries: Sequence[Delivery]) -> None:
+        self.picked = PickedUp()
+        self.key_by_job = {
+            job: key for job in deliveries if (key := Key.of(job.task, constraints.parse_or_empty(job.constraints)))
+        }
+
+    def keys(self) -> set[Key]:
+        """Return the keys of the jobs."""
+        return set(self.key_by_job.values())
+
+    def merge(self, pages: Mapping[Key, Page]) -> set[Key]:
+        """Replace the jobs of these pages, and return the keys that have changed and still have a claimed job."""
+        # A job counts as claimed only under this worker's own claim, which may have been lost meanwhile.
+        own = {(job.id, job.delivery, job.claimed_at) for job in self.key_by_job}
+        claimed = {job.id for page in pages.values() for job in page.jobs if _identity(job) in own}
+        chooser = Chooser(claimed=claimed, paused=reading.paused_limits(pages.values()))
+        pages = {key: page for key, page in pages.items() if len(page.jobs) > 1 and chooser.merges(page.jobs)}
+        if not pages:
+            return set()
+
+        def may_put_off(page: Page) -> bool:
+            first = next(job for job in page.jobs if not job.row.is_running)
+            return first.id in claimed and first.row.now - first.row.claimed_at / 1e6 < MAX_LOCK_WAIT_SECONDS
+
+        # Rows of claimed jobs go on purpose, so the heartbeat must not report lost leases in the meantime.
+        affected = [job for job, key in self.key_by_job.items() if key in pages and not job.ended]
+        for job in affected:
+            job.ended = True
+        try:
+            result = atomically(lambda: replace_older(pages, chooser, may_put_off))
+            self._record(result)
+        finally:
+            for job in affected:
+                job.ended = job not in self.key_by_job and job not in self.picked.contested
+        result.report()
+        return result.keys & self.keys()
+
+    def _record(self, result: Replaced) -> None:
+        replaced_ids = {job.id for merge in result.merges for job in merge.replaced}
+        moved_ids = {row.id for row in result.claims.values()}
+        for job, key in list(self.key_by_job.items()):
+            if key in result.put_off:
+                self.picked.contested.append(job)
+            elif job.id in replaced_ids or job.id in moved_ids:
+                self.picked.replaced.append(job)
+            else:
+                continue
+            del self.key_by_job[job]
+            if row := result.claims.get(job.id):
+                successor = _successor_of(job, row)
+                self.picked.successors.append(successor)
+                self.key_by_job[successor] = key
+
+    def park_or_pass(self, pages: Mapping[Key, Page]) -> None:
+        """Park the jobs that must wait for another of their key, and mark the dead letters that the others supersede."""
+        awaited: dict[Delivery, Bound] = {}
+        newer_by_dead_id: dict[int, int] = {}
+        for delivery, key in self.key_by_job.items():
+            page = pages[key]
+            job = next((job for job in page.jobs if job.id == delivery.id), None)
+            if job is None and page.is_full:  # All jobs of the page are older.
+                awaited[delivery] = _wait_for_older(key)
+            elif job is None or _identity(job) != delivery.token:
+                continue  # The claim is lost, as taking the job's key will show.
+            elif ahead := ahead_of(job, page.jobs):
+                own_key = key_while_running(job.rules)
+                holds_own_key = ahead.row.is_running and key_while_running(ahead.rules) == own_key
+                awaited[delivery] = own_key if own_key and holds_own_key else _wait_for_older(key)
+            else:
+                # The job may have inherited these without taking over a claim.
+                delivery.attempts, delivery.errors = job.row.attempts, job.row.errors
+                newer_by_dead_id |= {id: job.id for id in page.dead_ids if id < job.id}
+
+        if awaited:
+            self._park(awaited)
+        if newer_by_dead_id:
+            retrying(
+                lambda: sql.MARK_SUPERSEDED.count(ids=list(newer_by_dead_id), newer_ids=list(newer_by_dead_id.values()))
+            )
+
+    def _park(self, awaited: Mapping[Delivery, Bound]) -> None:
+        def transition(jobs: Sequence[Delivery], lock_timeout: str | None) -> set[Delivery]:
+            leased = lock_leased(jobs, lock_timeout)
+            limits = {job: constraints.parse_or_empty(job.constraints).get(BoundLimit) for job in leased}
+            results = parking.park([ParkRequest(job, awaited[job], limits[job]) for job in leased])
+            end(result.as_ended(id) for id, result in results.items())  # This frees a key that was reserved for a job.
+            return leased
+
+        for jobs, leased in all_or_each(list(awaited), transition):
+            if leased is None:
+                self.picked.contested += jobs
+                continue
+            for job in jobs:
+                job.ended = True
+                (self.picked.parked if job in leased else self.picked.lost).append(job)
+
+        if parked := self.picked.parked:
+            # The job ahead may have ended before this commit, when it could not yet see that these are waiting.
+            blocked_executions.promote_after_commit({(awaited[job].waits_for, awaited[job].key) for job in parked})
+            signals.jobs_parked.send_robust(sender=None, count=len(parked))
+
+
+def _identity(job: Job) -> tuple[int, int, int | None]:
+    return job.id, job.row.delivery, job.row.claimed_at
+
+
+def _wait_for_older(key: Key) -> Bound:
+    return BoundDebounce(key=key.key, name="")
+
+
+def _successor_of(claimed: Delivery, row: Any) -> Delivery:
+    """Return the claim that a successor has taken over. It gets the rate token too, if it has the same rate limit."""
+    own_values = {name: value for name, value in row._asdict().items() if name != "priority"}
+    successor = replace(
+        claimed,
+        **own_values,
+        level=claimed.level._replace(priority=row.priority),
+        ended=False,
+        too_late=False,
+        superseded=False,
+        rate_token=None,
+        states={},
+    )
+    claimed_rate, rate = (constraints.parse_or_empty(job.constraints).get(BoundRate) for job in (claimed, successor))
+    if rate == claimed_rate:
+        successor.rate_token, claimed.rate_token = claimed.rate_token, None
+    return successor
+
+
+def promote(awaited_keys: Collection[str]) -> int:
+    """
+    Move the jobs that are parked behind an older job to their queues if none is ahead any more, and return the count.
+
+    Locks: blocked_executions (skipping).
+    """
+    if not awaited_keys:
+        return 0
+    parked = sql.PARKED_TASKS.rows(
+        waits_for=WAITS_FOR, keys=texts(sorted(awaited_keys)), limit=blocked_executions.MAX_ROWS
+    )
+    keys = {key for row in parked if (key := Key.of(row.task, constraints.parse_or_empty(row.constraints)))}
+    if not keys:
+        return 0
+
+    next_jobs = set()
+    for page in reading.pages_of(sorted(keys)).values():
+        free_jobs = (job for job in page.jobs if job.row.waits_for == WAITS_FOR and not ahead_of(job, page.jobs))
+        if job := next(free_jobs, None):
+            next_jobs.add((job.id, job.row.version))
+    if not next_jobs:
+        return 0
+
+    def transition() -> list[ReadyRow]:
+        locked = sql.LOCK["blocked_executions"].tuples(ids=[id for id, _ in next_jobs])
+        return blocked_executions.move_to_queues(sorted(id for id, _ in next_jobs.intersection(locked)))
+
+    return blocked_executions.announce(atomically(transition))

@@ -1,0 +1,156 @@
+"""
+Find the handlers, consumer groups and schedules that seem to have been renamed, and would repeat work under the new name.
+
+A *lookalike* is a new declaration that resembles one which this code has lost. The two are never merged, because merging
+two that only look alike would lose the work of one. Instead, the new one is *held back* until the code says which it is:
+the release lists it under `KIND` instead of declaring it, so nothing subscribes, creates or fires it.
+
+A name that any stored release declares is not new. A rollback or an old container therefore has no lookalikes.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Mapping
+from importlib.util import find_spec
+from typing import Final, NamedTuple
+
+from django.apps import apps
+
+from django_pgbus.conf import get_settings, is_test_run
+from django_pgbus.postgres.sql import HAS_TEST_MARK
+from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.releases.known import State, StoredDeclaration, View
+from django_pgbus.releases.renames import Declared
+
+KIND: Final = "held back"
+
+
+class Lookalike(NamedTuple):
+    """
+    A new declaration, and the lost one that it resembles.
+
+    option: what the new one needs to keep the old name, such as `group="mail"`.
+    is_held_back: False if the old one may belong to other code, such as another service. The new one then runs.
+    """
+
+    kind: str
+    old: str
+    new: str
+    option: str
+    is_held_back: bool
+
+    def explain(self) -> str:
+        """Return what was found, and what to write in each of the two cases."""
+        found = f"The new {self.kind} {self.new} looks like {self.old}, which this code no longer declares."
+        if not self.is_held_back:
+            return (
+                f"{found} That may belong to another service, so both will run.\n"
+                f"  If you renamed it, it will repeat work. Give it {self.option} before you start the new workers."
+            )
+        return (
+            f"{found} Under a new name, it would repeat work.\n"
+            f"  If you renamed or moved it, give it {self.option}.\n"
+            f'  If it is new, add "{self.old}" to the list PGBUS["NOT_RENAMED"].'
+        )
+
+
+def find(kind: Kind, declared: Declared, view: View) -> list[Lookalike]:
+    """Return the lookalikes among `declared`, the result of `own.declarations()`. A test database has none."""
+    if kind.renaming is None or is_test_run():
+        return []
+    recorded = view.identities(kind.name)
+    new = {name: found for name, found in declared.items() if name not in recorded and not found.aliases}
+    if not new:
+        return []
+
+    active = kind.renaming.active()
+    traits = kind.renaming.traits
+    lookalikes = [
+        Lookalike(kind.name, old, name, kind.renaming.option(old), _is_surely_lost(kind, old, old_declaration, view))
+        for old, old_declaration in _lost(kind, active, declared, view).items()
+        for name, declaration in sorted(new.items())
+        if name not in active and traits(old, old_declaration) & traits(name, declaration)
+    ]
+    # A worker that a test has started is no test run itself.
+    return [] if lookalikes and HAS_TEST_MARK.row().is_marked else lookalikes
+
+
+def _lost(kind: Kind, active: Declared, declared: Declared, view: View) -> dict[str, Declaration]:
+    """Return those of `active` that this code has under none of their names, and that NOT_RENAMED does not list."""
+
+    def first_name(name: str) -> str:
+        return view.identity(kind.name, name).traced_first_name
+
+    settled = {first_name(name) for name in active if _is_listed_as_not_renamed(name)}
+    for name, declaration in declared.items():
+        settled.update(map(first_name, (name, declaration.first_name, *declaration.aliases)))
+
+    lost = {}
+    for name, declaration in sorted(active.items()):
+        if first_name(name) not in settled:
+            settled.add(first_name(name))  # One of its names is enough.
+            lost[name] = declaration
+    return lost
+
+
+def _is_listed_as_not_renamed(name: str) -> bool:
+    return any(
+        name.startswith(listed[:-1]) if listed.endswith("*") else name == listed
+        for listed in get_settings().NOT_RENAMED
+    )
+
+
+def _is_surely_lost(kind: Kind, name: str, declaration: Declaration, view: View) -> bool:
+    """Return whether a declaration was this service's, and cannot be in a module that this process has merely not loaded."""
+    installed_apps = [config.name for config in apps.get_app_configs()]
+    releases = [release for release in view.releases if name in release.declared(kind.name)]
+    if not any(release.is_same_service(installed_apps, declaration.module) for release in releases):
+        return False
+    return kind.resolve(name, declaration) is None and not _exists_unimported(declaration.module)
+
+
+def _exists_unimported(module: str) -> bool:
+    try:
+        return module not in sys.modules and find_spec(module) is not None
+    except ModuleNotFoundError:  # A package above it is gone.
+        return False
+    except (Exception, SystemExit):  # Looking for a module imports the packages above it, which may raise anything.
+        return True
+
+
+def hold_back(lookalikes: list[Lookalike], by_kind: dict[str, dict[str, Declaration]]) -> None:
+    """Move the lookalikes that are held back from their own kinds to `KIND`, among the declarations of a new release."""
+    held = [lookalike for lookalike in lookalikes if lookalike.is_held_back]
+    for lookalike in held:
+        module = by_kind[lookalike.kind][lookalike.new].module
+        name = f"{lookalike.kind} {lookalike.old} {lookalike.new}"
+        by_kind.setdefault(KIND, {})[name] = Declaration(module, lookalike._asdict())
+    for lookalike in held:
+        by_kind[lookalike.kind].pop(lookalike.new, None)
+
+
+def awaited_names(view: View, kind: str) -> set[str]:
+    """Return the old names that may come back, because a release in force holds back a lookalike of each."""
+    lookalikes = (_read(stored.declaration.terms) for stored in _in_force(view))
+    return {lookalike.old for lookalike in lookalikes if lookalike.kind == kind}
+
+
+def skipped_by_workers(view: View) -> list[Lookalike]:
+    """Return what running workers hold back, or what the last ones did if nothing has taken their place."""
+    skipped = set()
+    for stored in _in_force(view):
+        lookalike = _read(stored.declaration.terms)
+        is_rolled_back = any(old.release.state is State.RUNNING for old in view.in_force(lookalike.kind, lookalike.old))
+        if stored.release.state is State.RUNNING or (stored.release.state is State.RECENT and not is_rolled_back):
+            skipped.add(lookalike)
+    return sorted(skipped)
+
+
+def _in_force(view: View) -> Iterator[StoredDeclaration]:
+    for name in view.names(KIND):
+        yield from view.in_force(KIND, name)
+
+
+def _read(terms: Mapping[str, object]) -> Lookalike:
+    return Lookalike(str(terms["kind"]), str(terms["old"]), str(terms["new"]), str(terms["option"]), is_held_back=True)

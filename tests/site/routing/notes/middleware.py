@@ -1,0 +1,5 @@
+from django_pgbus.contrib.tenants import TenantMiddleware
+
+
+class OwnTenantMiddleware(TenantMiddleware):
+    pass
