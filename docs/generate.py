@@ -418,6 +418,8 @@ COLUMNS = {
         "run": "A histogram of run times. The bounds are 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10, 30 s, 1, 5, 30 "
         "min, and above.",
         "wait": "A histogram of times in the queue, with the same bounds.",
+        "fine_run": "A finer histogram of run times, for percentiles. Its format is internal.",
+        "fine_wait": "The same for the times in the queue.",
     },
     "pgbus_job_logs": {
         "job_id": "The job's id.",

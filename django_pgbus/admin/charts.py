@@ -15,6 +15,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.reporting.formatting import precise_age
 
 WIDTH: Final = 1000
 HEIGHT: Final = 100
@@ -81,7 +82,7 @@ def lines(times: Sequence[datetime], all_series: Sequence[Series], format_time: 
     durations = [value for series in all_series for value in series.values if value is not None]
     axis_max = _rounded_up_duration(max(durations, default=0.0))
     paths = [_line_path(series.values, axis_max, _column_width(times)) for series in all_series]
-    return _chart(times, all_series, paths, axis_max=axis_max, format_time=format_time, format_value=formatting.age)
+    return _chart(times, all_series, paths, axis_max=axis_max, format_time=format_time, format_value=precise_age)
 
 
 def _line_path(values: Sequence[float | None], axis_max: float, column_width: float) -> str:

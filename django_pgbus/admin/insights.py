@@ -32,7 +32,7 @@ from django_pgbus.admin.entries import InsightsEntry
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Slowdown, Window
-from django_pgbus.reporting.formatting import path_html
+from django_pgbus.reporting.formatting import path_html, precise_age
 from django_pgbus.reporting.job_status import Text
 
 MAX_TASKS: Final = 50
@@ -155,7 +155,7 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
 
 
 def _percentile_card(label: Text, percentile: Callable[[float], float | None], *, has_runs: bool) -> dict[str, Any]:
-    p50, p95, p99 = (formatting.age_or_dash(percentile(fraction)) for fraction in PERCENTILES)
+    p50, p95, p99 = (precise_age(percentile(fraction)) for fraction in PERCENTILES)
     note = gettext("p50 %(half)s, p99 %(most)s") % {"half": p50, "most": p99}
     return {"label": label, "number": p95, "note": note if has_runs else ""}
 
@@ -201,9 +201,9 @@ def _row(runs: Runs, filters: InsightFilters, grouped_by: Literal["task", "queue
         "failures": failures_text % {"number": formatting.number(failures)} if failures else "",
         "errors_url": f"{errors_url}?{errors_query}" if errors_url and name else "",
         "time": formatting.age(runs.run_seconds),
-        "run": [formatting.age_or_dash(runs.run_percentile(fraction)) for fraction in PERCENTILES],
-        "longest": formatting.age_or_dash(runs.longest if runs.number else None),
-        "wait": [formatting.age_or_dash(runs.wait_percentile(fraction)) for fraction in PERCENTILES],
+        "run": [precise_age(runs.run_percentile(fraction)) for fraction in PERCENTILES],
+        "longest": precise_age(runs.longest if runs.number else None),
+        "wait": [precise_age(runs.wait_percentile(fraction)) for fraction in PERCENTILES],
     }
 
 

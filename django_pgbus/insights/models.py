@@ -29,6 +29,14 @@ class HistogramField(ArrayField):  # type: ignore[type-arg, unused-ignore]  # ge
         return name, f"{ArrayField.__module__.rpartition('.')[0]}.ArrayField", list(args), kwargs
 
 
+class LongNumberField(models.Field):  # type: ignore[type-arg]
+    """A number of any length. A DecimalField is limited to 1,000 digits."""
+
+    def db_type(self, connection: Any) -> str:
+        """Return the type of the column."""
+        return "numeric"
+
+
 class RunCount(models.Model):
     """The outcomes and durations of one task's runs in one queue during one period. Readers sum the rows of a period."""
 
@@ -59,6 +67,9 @@ class RunCount(models.Model):
     # Histograms of the run times and queue waits, with the buckets of `recording.BOUNDS`.
     run = HistogramField(models.BigIntegerField(), verbose_name=_("run time histogram"))
     wait = HistogramField(models.BigIntegerField(), verbose_name=_("wait time histogram"))
+    # The same durations in the buckets of `recording.FINE_BOUNDS`, as `recording.pack()` writes them.
+    fine_run = LongNumberField(null=True, editable=False)
+    fine_wait = LongNumberField(null=True, editable=False)
 
     class Meta:
         db_table = "pgbus_run_counts"

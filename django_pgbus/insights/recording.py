@@ -2,12 +2,14 @@
 Sum the outcomes and durations of runs in a worker's memory, and write the sums to the database.
 
 There are separate sums for each *pair* of task and queue. A histogram is a list with one count for each bucket of `BOUNDS`.
+The metrics export those buckets. A *fine* histogram divides them further, by `FINE_BOUNDS`, for the percentiles.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from decimal import Decimal
 from enum import IntEnum
 from typing import Any, Final
 
@@ -48,13 +50,15 @@ LAST_TIMED_OUTCOME: Final = int(RunOutcome.SNOOZED)
 class RunSums:
     """The outcome counts and duration histograms of one (task, queue) pair."""
 
-    __slots__ = ("by_outcome", "longest", "run", "run_seconds", "wait", "wait_seconds")
+    __slots__ = ("by_outcome", "fine_run", "fine_wait", "longest", "run", "run_seconds", "wait", "wait_seconds")
 
     def __init__(self) -> None:
         self.by_outcome = [0] * len(RunOutcome)
         self.run_seconds = self.wait_seconds = self.longest = 0.0
         self.run = [0] * BUCKETS
         self.wait = [0] * BUCKETS
+        self.fine_run = [0] * FINE_BUCKETS
+        self.fine_wait = [0] * FINE_BUCKETS
 
 
 class Tally:
@@ -84,6 +88,7 @@ class Tally:
             return
         sums.run_seconds += ran_for
         sums.run[bisect_left(BOUNDS, ran_for)] += 1
+        sums.fine_run[bisect_left(FINE_BOUNDS, ran_for)] += 1
         if ran_for > sums.longest:
             sums.longest = ran_for
         ready_at = delivery.ready_at
@@ -93,6 +98,7 @@ class Tally:
             waited = started_at - ready_at if started_at > ready_at else 0.0
             sums.wait_seconds += waited
             sums.wait[bisect_left(BOUNDS, waited)] += 1
+            sums.fine_wait[bisect_left(FINE_BOUNDS, waited)] += 1
 
     def _new_sums(self, pair: Pair) -> RunSums:
         if len(self._sums) >= MAX_PAIRS:
@@ -132,6 +138,8 @@ def _columns(sums: dict[Pair, RunSums]) -> dict[str, Any]:
         "longest": numbers([row.longest for row in rows]),
         "runs": numbers([number for row in rows for number in row.run]),
         "waits": numbers([number for row in rows for number in row.wait]),
+        "fine_runs": texts([pack(row.fine_run) for row in rows]),
+        "fine_waits": texts([pack(row.fine_wait) for row in rows]),
     }
 
 
@@ -142,42 +150,82 @@ BOUNDS: Final[tuple[float, ...]] = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,
 BUCKETS: Final = len(BOUNDS) + 1
 EMPTY_HISTOGRAM: Final = (0,) * BUCKETS
 
+# From 0.9 ms to a week, each bound is at most 8 % above the last, so a bucket's middle is within 4 % of all its durations.
+# Stored histograms depend on these bounds and on the number of digits.
+FINE_BOUNDS: Final = tuple(sorted({*BOUNDS, *(0.0009 * 1.08**step for step in range(266))}))
+FINE_BUCKETS: Final = len(FINE_BOUNDS) + 1
+DIGITS_PER_COUNT: Final = 15
+# Bucket `n` consists of the fine buckets from `FIRST_FINE_BUCKET[n]` to just before `FIRST_FINE_BUCKET[n + 1]`.
+FIRST_FINE_BUCKET: Final = (0, *(FINE_BOUNDS.index(bound) + 1 for bound in BOUNDS), FINE_BUCKETS)
+
 
 def bucket(seconds: float) -> int:
     """Return the index under which a histogram counts a duration. `Tally.add()` does the same inline, for speed."""
     return bisect_left(BOUNDS, seconds)
 
 
-def percentile(counts: Sequence[int], q: float, longest: float | None = None) -> float | None:
+def pack(fine_counts: Sequence[int]) -> str:
+    """
+    Write the counts of a fine histogram side by side as one number, with the first bucket in the last digits.
+
+    Adding two such numbers adds their histograms, so PostgreSQL merges hundreds of buckets with one `sum()`.
+    """
+    digits = "".join(str(count).zfill(DIGITS_PER_COUNT) for count in reversed(fine_counts))
+    return digits.lstrip("0") or "0"
+
+
+def _unpack(fine: Decimal, indexes: range) -> list[int]:
+    """Return the counts of some buckets of a packed histogram."""
+    digits = f"{fine:f}".zfill(FINE_BUCKETS * DIGITS_PER_COUNT)
+    ends = (len(digits) - index * DIGITS_PER_COUNT for index in indexes)
+    return [int(digits[end - DIGITS_PER_COUNT : end]) for end in ends]
+
+
+def percentile(
+    counts: Sequence[int], q: float, longest: float | None = None, fine: Decimal | None = None
+) -> float | None:
     """
     Estimate the percentile `q` (0 to 1) of a histogram in seconds, or return None if the histogram is empty.
 
-    The estimate assumes that durations are spread evenly within a bucket. It never exceeds `longest`, if that is given.
-    The last bucket has no upper bound, so without `longest` a percentile in that bucket is reported as the bucket's lower
-    bound.
+    `counts` gives the bucket, and the packed histogram `fine` the place within it. Older rows have no fine histogram. If
+    all of the bucket's durations are from such rows, they are taken to be spread evenly. The estimate never exceeds
+    `longest`, if that is given.
     """
     if not (total := sum(counts)):
         return None
-    rank = min(max(q, 0.0), 1.0) * total
-    count_below = 0
+    index, rank_in_bucket = _locate(counts, min(max(q, 0.0), 1.0) * total)
+
+    fine_indexes = range(FIRST_FINE_BUCKET[index], FIRST_FINE_BUCKET[index + 1])
+    fine_counts = _unpack(fine, fine_indexes) if fine else []
+    if not any(fine_counts):
+        low, high = _bucket_range(BOUNDS, index, longest)
+        return low + (high - low) * (rank_in_bucket / counts[index])
+
+    offset, _ = _locate(fine_counts, rank_in_bucket * sum(fine_counts) / counts[index])
+    low, high = _bucket_range(FINE_BOUNDS, fine_indexes[offset], longest)
+    return (low + high) / 2
+
+
+def _locate(counts: Sequence[int], rank: float) -> tuple[int, float]:
+    """Return the index of the bucket that has the duration of this rank, and the rank within that bucket."""
+    rank = min(rank, sum(counts))  # Rounding may have raised it.
     for index, count in enumerate(counts):
-        if count and count_below + count >= rank:
-            low, high = _bucket_range(index, longest)
-            return low + (high - low) * ((rank - count_below) / count)
-        count_below += count
+        if count and count >= rank:
+            return index, rank
+        rank -= count
     raise AssertionError("unreachable")
 
 
-def _bucket_range(index: int, longest: float | None) -> tuple[float, float]:
+def _bucket_range(bounds: Sequence[float], index: int, longest: float | None) -> tuple[float, float]:
     """
     Return a bucket's lower and upper bound in seconds, both capped at the `longest` duration that was measured.
 
     The last bucket has no upper bound, so it ends at `longest`, or at its own lower bound if `longest` is unknown.
     """
-    low = BOUNDS[index - 1] if index else 0.0
-    is_last = index >= len(BOUNDS)
+    low = bounds[index - 1] if index else 0.0
+    is_last = index >= len(bounds)
     if longest is None:
-        high = low if is_last else BOUNDS[index]
+        high = low if is_last else bounds[index]
         return low, high
-    high = longest if is_last else BOUNDS[index]
+    high = longest if is_last else bounds[index]
     return min(low, longest), min(high, longest)

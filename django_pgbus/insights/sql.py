@@ -5,7 +5,8 @@ A row of `pgbus_run_counts` sums the runs of one task in one queue, in the perio
 rows with the `resolution` 'raw', which are later merged into 'minute', 'ten_minutes' and 'hour' rows. Each run is in
 exactly one of these, however far the merges have got, and once merged also in an all-time 'total' row. `event` marks an
 event handler. `run` and `wait` are histograms of the run time and the time in the queue. Their 16 counts are summed one by
-one, because PostgreSQL cannot add arrays.
+one, because PostgreSQL cannot add arrays. `fine_run` and `fine_wait` have too many counts for that, so each is one long
+number (see `recording.pack()`).
 
 No statement waits for a row lock: workers only insert, and the periodic merges skip locked rows. A merge deletes rows in
 the same statement that inserts their sum, so readers always see each run exactly once.
@@ -19,17 +20,19 @@ from django_pgbus.postgres import Statement
 COUNT = Statement(
     sql="""
     INSERT INTO pgbus_run_counts (resolution, bucket, queue, task, event, succeeded, failed, dead, snoozed, superseded,
-                                  handed_back, run_seconds, wait_seconds, longest, run, wait)
+                                  handed_back, run_seconds, wait_seconds, longest, run, wait, fine_run, fine_wait)
     SELECT 'raw', statement_timestamp(), counted.queue, counted.task, counted.event, counted.succeeded, counted.failed,
            counted.dead, counted.snoozed, counted.superseded, counted.handed_back, counted.run_seconds,
            counted.wait_seconds, counted.longest,
            (%(runs)s::bigint[])[(counted.nth - 1) * 16 + 1 : counted.nth * 16],
-           (%(waits)s::bigint[])[(counted.nth - 1) * 16 + 1 : counted.nth * 16]
+           (%(waits)s::bigint[])[(counted.nth - 1) * 16 + 1 : counted.nth * 16],
+           counted.fine_run::numeric, counted.fine_wait::numeric
     FROM unnest(%(queues)s::text[], %(tasks)s::text[], %(events)s::boolean[], %(succeeded)s::bigint[],
                 %(failed)s::bigint[], %(dead)s::bigint[], %(snoozed)s::bigint[], %(superseded)s::bigint[],
-                %(handed_back)s::bigint[], %(run_seconds)s::float8[], %(wait_seconds)s::float8[], %(longest)s::float8[])
+                %(handed_back)s::bigint[], %(run_seconds)s::float8[], %(wait_seconds)s::float8[], %(longest)s::float8[],
+                %(fine_runs)s::text[], %(fine_waits)s::text[])
          WITH ORDINALITY AS counted (queue, task, event, succeeded, failed, dead, snoozed, superseded, handed_back,
-                                     run_seconds, wait_seconds, longest, nth)
+                                     run_seconds, wait_seconds, longest, fine_run, fine_wait, nth)
     """
 )
 
@@ -54,7 +57,7 @@ ROLL_UP = Statement(
         WHERE counted.id = mine.id
         RETURNING counted.bucket, counted.queue, counted.task, counted.event, counted.succeeded, counted.failed,
                   counted.dead, counted.snoozed, counted.superseded, counted.handed_back, counted.run_seconds,
-                  counted.wait_seconds, counted.longest, counted.run, counted.wait
+                  counted.wait_seconds, counted.longest, counted.run, counted.wait, counted.fine_run, counted.fine_wait
     ), totals AS (
         SELECT total.id
         FROM pgbus_run_counts AS total
@@ -75,10 +78,11 @@ ROLL_UP = Statement(
         WHERE total.id = totals.id
         RETURNING total.bucket, total.queue, total.task, total.event, total.succeeded, total.failed, total.dead,
                   total.snoozed, total.superseded, total.handed_back, total.run_seconds, total.wait_seconds,
-                  total.longest, total.run, total.wait
+                  total.longest, total.run, total.wait, total.fine_run, total.fine_wait
     ), summed AS (
         INSERT INTO pgbus_run_counts (resolution, bucket, queue, task, event, succeeded, failed, dead, snoozed,
-                                      superseded, handed_back, run_seconds, wait_seconds, longest, run, wait)
+                                      superseded, handed_back, run_seconds, wait_seconds, longest, run, wait, fine_run,
+                                      fine_wait)
         SELECT counted.resolution,
                coalesce(counted.span, max(counted.bucket)) AS bucket,
                counted.queue,
@@ -104,7 +108,9 @@ ROLL_UP = Statement(
                    sum(counted.wait[5]), sum(counted.wait[6]), sum(counted.wait[7]), sum(counted.wait[8]),
                    sum(counted.wait[9]), sum(counted.wait[10]), sum(counted.wait[11]), sum(counted.wait[12]),
                    sum(counted.wait[13]), sum(counted.wait[14]), sum(counted.wait[15]), sum(counted.wait[16])
-               ]::bigint[] AS wait
+               ]::bigint[] AS wait,
+               sum(counted.fine_run) AS fine_run,
+               sum(counted.fine_wait) AS fine_wait
         FROM (
             -- The deleted rows count towards their coarser period,
             SELECT %(coarser)s::text AS resolution,
@@ -180,7 +186,9 @@ GROUPED = Statement(
                sum(counted.wait[5]), sum(counted.wait[6]), sum(counted.wait[7]), sum(counted.wait[8]),
                sum(counted.wait[9]), sum(counted.wait[10]), sum(counted.wait[11]), sum(counted.wait[12]),
                sum(counted.wait[13]), sum(counted.wait[14]), sum(counted.wait[15]), sum(counted.wait[16])
-           ]::bigint[] AS wait
+           ]::bigint[] AS wait,
+           sum(counted.fine_run) AS fine_run,
+           sum(counted.fine_wait) AS fine_wait
     FROM pgbus_run_counts AS counted
     WHERE counted.resolution IN ('raw', 'minute', 'ten_minutes', 'hour')
       AND counted.bucket >= date_bin(%(step)s::interval, statement_timestamp(), 'epoch'::timestamptz)
@@ -206,9 +214,12 @@ SERIES = Statement(
            coalesce(summed.succeeded, 0) AS succeeded,
            coalesce(summed.failed, 0) AS failed,
            coalesce(summed.dead, 0) AS dead,
+           coalesce(summed.snoozed, 0) AS snoozed,
            summed.longest,
            summed.run,
-           summed.wait
+           summed.wait,
+           summed.fine_run,
+           summed.fine_wait
     FROM generate_series(
         date_bin(%(step)s::interval, statement_timestamp(), 'epoch'::timestamptz)
             - %(window)s::interval + %(step)s::interval,
@@ -220,6 +231,7 @@ SERIES = Statement(
                sum(counted.succeeded)::bigint AS succeeded,
                sum(counted.failed)::bigint AS failed,
                sum(counted.dead)::bigint AS dead,
+               sum(counted.snoozed)::bigint AS snoozed,
                max(counted.longest) AS longest,
                ARRAY[
                    sum(counted.run[1]), sum(counted.run[2]), sum(counted.run[3]), sum(counted.run[4]),
@@ -232,7 +244,9 @@ SERIES = Statement(
                    sum(counted.wait[5]), sum(counted.wait[6]), sum(counted.wait[7]), sum(counted.wait[8]),
                    sum(counted.wait[9]), sum(counted.wait[10]), sum(counted.wait[11]), sum(counted.wait[12]),
                    sum(counted.wait[13]), sum(counted.wait[14]), sum(counted.wait[15]), sum(counted.wait[16])
-               ]::bigint[] AS wait
+               ]::bigint[] AS wait,
+               sum(counted.fine_run) AS fine_run,
+               sum(counted.fine_wait) AS fine_wait
         FROM pgbus_run_counts AS counted
         WHERE counted.resolution IN ('raw', 'minute', 'ten_minutes', 'hour')
           AND counted.bucket >= date_bin(%(step)s::interval, statement_timestamp(), 'epoch'::timestamptz)
@@ -274,12 +288,14 @@ TOTALS = Statement(
                sum(counted.wait[5]), sum(counted.wait[6]), sum(counted.wait[7]), sum(counted.wait[8]),
                sum(counted.wait[9]), sum(counted.wait[10]), sum(counted.wait[11]), sum(counted.wait[12]),
                sum(counted.wait[13]), sum(counted.wait[14]), sum(counted.wait[15]), sum(counted.wait[16])
-           ]::bigint[] AS wait
+           ]::bigint[] AS wait,
+           sum(counted.fine_run) AS fine_run,
+           sum(counted.fine_wait) AS fine_wait
     FROM (
         (
             SELECT total.task, total.queue, total.event, total.succeeded, total.failed, total.dead, total.snoozed,
                    total.superseded, total.handed_back, total.run_seconds, total.wait_seconds, total.longest, total.run,
-                   total.wait
+                   total.wait, total.fine_run, total.fine_wait
             FROM pgbus_run_counts AS total
             WHERE total.resolution = 'total'
             ORDER BY total.bucket DESC
@@ -288,7 +304,8 @@ TOTALS = Statement(
         UNION ALL
         (
             SELECT raw.task, raw.queue, raw.event, raw.succeeded, raw.failed, raw.dead, raw.snoozed, raw.superseded,
-                   raw.handed_back, raw.run_seconds, raw.wait_seconds, raw.longest, raw.run, raw.wait
+                   raw.handed_back, raw.run_seconds, raw.wait_seconds, raw.longest, raw.run, raw.wait, raw.fine_run,
+                   raw.fine_wait
             FROM pgbus_run_counts AS raw
             WHERE raw.resolution = 'raw'
             ORDER BY raw.bucket, raw.id

@@ -9,8 +9,9 @@ empty `task` or `queue` filters nothing.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
+from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Final, TypeVar
 
@@ -105,6 +106,8 @@ class Runs:
     longest: float
     run: tuple[int, ...]
     wait: tuple[int, ...]
+    fine_run: Decimal | None = field(default=None, repr=False)
+    fine_wait: Decimal | None = field(default=None, repr=False)
 
     @property
     def number(self) -> int:
@@ -128,11 +131,11 @@ class Runs:
 
     def run_percentile(self, q: float) -> float | None:
         """Return an estimated percentile of the run time in seconds. `q` is from 0 to 1, for example 0.95."""
-        return percentile(self.run, q, self.longest)
+        return percentile(self.run, q, self.longest, self.fine_run)
 
     def wait_percentile(self, q: float) -> float | None:
-        """Return an estimated percentile (`q` from 0 to 1) of the queue wait in seconds, capped at 30 minutes."""
-        return percentile(self.wait, q)
+        """Return an estimated percentile (`q` from 0 to 1) of the queue wait in seconds, capped at a week."""
+        return percentile(self.wait, q, fine=self.fine_wait)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,7 +144,7 @@ class Point:
     The runs in one step of a window.
 
     at: the start of the step.
-    succeeded, failed, dead: the counts, as in `Runs`.
+    succeeded, failed, dead, snoozed: the counts, as in `Runs`.
     run_p95, wait_p95: the estimated 95th percentiles of the run time and the wait in seconds, or None if nothing ran.
     """
 
@@ -149,6 +152,7 @@ class Point:
     succeeded: int
     failed: int
     dead: int
+    snoozed: int
     run_p95: float | None
     wait_p95: float | None
 
@@ -247,8 +251,9 @@ def series(window: Window, task: str = "", queue: str = "", *, other_names: Sequ
             succeeded=row.succeeded,
             failed=row.failed,
             dead=row.dead,
-            run_p95=percentile(row.run or EMPTY_HISTOGRAM, 0.95, row.longest),
-            wait_p95=percentile(row.wait or EMPTY_HISTOGRAM, 0.95),
+            snoozed=row.snoozed,
+            run_p95=percentile(row.run or EMPTY_HISTOGRAM, 0.95, row.longest, row.fine_run),
+            wait_p95=percentile(row.wait or EMPTY_HISTOGRAM, 0.95, fine=row.fine_wait),
         )
         for row in rows
     ]
