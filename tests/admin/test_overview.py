@@ -156,6 +156,13 @@ def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) ->
     assert "The last hour in numbers" in text
 
 
+def test_the_failure_rate_is_that_of_insights_when_jobs_snooze(admin_client: Client) -> None:
+    RunCountFactory(succeeded=10, failed=5, dead=5, snoozed=20)
+    insights = admin_client.get(reverse("admin:pgbus_runcount_changelist")).context["cards"]
+    (in_insights,) = [card["number"] for card in insights if card["label"] == "failed"]
+    assert plain(cards(admin_client)["failures"]["number"]) == plain(in_insights) == "25.0%"
+
+
 def test_queues_show_their_workers(admin_client: Client) -> None:
     WorkerFactory(queues="imports, reports: 5")
     MessageFactory(queue="imports", ready_at=rows.now() - timedelta(minutes=3))
@@ -398,7 +405,9 @@ def test_warnings_of_each_kind_are_limited(admin_client: Client) -> None:
     WorkerFactory(queues="imports: 5")
     for number in range(9):
         MessageFactory(queue=f"q{number}")
-    assert len(alerts(admin_client, "unserved_queue")) == 4
+    *named, rest = [alarm for alarm in shown(admin_client).context["warnings"] if alarm["code"] == "unserved_queue"]
+    assert (len(named), rest["subject"]) == (4, "And 5 more")
+    assert "q4" in rest["cause"]
 
 
 # --- a part that fails --------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ Each shows a `Problem`, whose `page` names the model of the admin page that deal
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
@@ -20,9 +20,10 @@ from django_pgbus.actions.jobs import RETRY
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.overview.reading import OverviewData, Pages
 from django_pgbus.reporting import forcing, health
+from django_pgbus.reporting.health.wording import list_names
 from django_pgbus.reporting.notes import LongJob
 
-MAX_WARNINGS_PER_CODE: Final = 4  # The linked pages show the rest.
+MAX_WARNINGS_PER_CODE: Final = 4  # One further alarm counts the rest.
 
 
 def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
@@ -33,13 +34,23 @@ def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
     problems = health.find_problems(data.health, name_workers="worker" in pages)
     problems += _long_job_problems(data.long_jobs or ())
 
-    rows = []
-    alarms_per_code: Counter[str] = Counter()
+    visible = [problem for problem in problems if problem.page in page_urls]
+    return [_alarm(problem, page_urls[problem.page], retry_urls.get(problem.page, "")) for problem in _folded(visible)]
+
+
+def _folded(problems: Sequence[health.Problem]) -> Iterator[health.Problem]:
+    """Yield the first problems of each kind, and one that counts the others of that kind."""
+    by_code = defaultdict(list)
     for problem in problems:
-        if problem.page in page_urls and alarms_per_code[problem.code] < MAX_WARNINGS_PER_CODE:
-            alarms_per_code[problem.code] += 1
-            rows.append(_alarm(problem, page_urls[problem.page], retry_urls.get(problem.page, "")))
-    return rows
+        by_code[problem.code].append(problem)
+
+    for code, alike in by_code.items():
+        yield from alike[:MAX_WARNINGS_PER_CODE]
+        if others := alike[MAX_WARNINGS_PER_CODE:]:
+            subject = ngettext("And %(number)s more", "And %(number)s more", len(others))
+            subject %= {"number": formatting.number(len(others))}
+            names = list_names([problem.subject for problem in others])
+            yield health.Problem(code, subject, f"{names}.", action="", page=others[0].page)
 
 
 def _alarm_urls_by_page(pages: Pages) -> dict[str, str]:

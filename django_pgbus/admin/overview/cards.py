@@ -150,7 +150,7 @@ def _throughput_card(url: str, minutes: Sequence[Point], paces: Mapping[str, Pac
 def _failure_rate_card(url: str, minutes: Sequence[Point]) -> Card:
     failures_per_minute = [minute.failed + minute.dead for minute in minutes]
     failures = sum(failures_per_minute)
-    runs = failures + sum(minute.succeeded for minute in minutes)
+    runs = failures + sum(minute.succeeded + minute.snoozed for minute in minutes)
     if runs:
         rate = formatting.percent(failures / runs)
         text = gettext("%(failed)s of %(number)s in the last hour")
