@@ -79,6 +79,15 @@ STOPPED = Statement(
     """
 )
 
+# List the tasks of the dead letters that halt keys.
+HALTING_TASKS = Statement(
+    sql=f"""
+    SELECT DISTINCT (SELECT task FROM pgbus_dead_letters WHERE id = halted.message_id) AS task
+    FROM ({_HALTED}) AS halted
+    ORDER BY task
+    """
+)
+
 # Count the keys that a dead letter has halted, and those that an override of 0 has paused, each up to `limit`.
 COUNT_STOPPED = Statement(
     sql=f"""

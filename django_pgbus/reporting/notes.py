@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from statistics import mode
 from typing import Any, Final
 
 from django_pgbus.insights.stats import or_empty, usual_seconds
@@ -12,12 +14,15 @@ from django_pgbus.jobs import constraints
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import MAX_HOLDERS, RetryingKey
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import notes_sql
 from django_pgbus.reporting.formatting import age, in_two_units, printable, timestamp
+from django_pgbus.reporting.health.wording import CODE_ERRORS
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.uniqueness.policy import BoundKey
 
 MAX_NOTED_KEYS: Final = 3
+MAX_EXAMINED_KEYS: Final = 1_000
 MAX_NOTED_JOBS: Final = 10
 LONG_AFTER: Final = timedelta(minutes=15)
 LONG_AFTER_AVERAGE_RUNS: Final = 10
@@ -97,35 +102,87 @@ def _fate_of_duplicates(key: BoundKey) -> str:
     return "It is unique, so its duplicates wait for it."
 
 
-def retry_notes() -> list[str]:
-    """Return a note for each of the first keys whose parked jobs wait only for the retries of other jobs."""
-    keys = concurrency_stats.held_by_retries(MAX_NOTED_KEYS + 1)  # One more shows that there are further keys.
-    if not keys:
-        return []
+@dataclass(frozen=True, slots=True)
+class HeldKey:
+    """A key whose slots are all held by jobs that wait for a retry. `job` has their commonest `error`."""
 
-    noted_keys = {key.key: key for key in keys[:MAX_NOTED_KEYS]}
-    # For each key, one job that holds a slot and has the holders' commonest error.
-    holders = notes_sql.HOLDERS_ERRORS.rows(keys=list(noted_keys), limit=MAX_HOLDERS)
-    notes = [_retry_note(noted_keys[holder.key], holder) for holder in holders]
-    if len(keys) > MAX_NOTED_KEYS:
-        notes.append("The parked jobs of further keys also wait only for retries.")
+    key: RetryingKey
+    job: int
+    error: str
+    queues: frozenset[str]  # those of the holders, unless they are paused
+
+
+def retry_notes(paused_queues: Collection[str]) -> list[str]:
+    """Return advice for the keys whose parked jobs wait only for retries. Many keys with a like cause share one note."""
+    held_keys = _held_keys(paused_queues)
+    by_broken_code = [held for held in held_keys if held.error in CODE_ERRORS]
+    by_other_errors = [held for held in held_keys if held.error not in CODE_ERRORS]
+
+    notes = []
+    for alike in (by_broken_code, by_other_errors):
+        if len(alike) > MAX_NOTED_KEYS:
+            notes.append(_note_on_many_keys(alike))
+        else:
+            notes += [_note_on_key(held) for held in alike]
     return notes
 
 
-def _retry_note(key: RetryingKey, holder: Any) -> str:
+def _held_keys(paused_queues: Collection[str]) -> list[HeldKey]:
+    keys = {key.key: key for key in concurrency_stats.held_by_retries(MAX_EXAMINED_KEYS)}
+    rows = notes_sql.HOLDERS_ERRORS.rows(keys=list(keys), limit=MAX_HOLDERS) if keys else ()
+    return [
+        HeldKey(keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues)
+        for row in rows
+        if (queues := frozenset(row.queues).difference(paused_queues))
+    ]
+
+
+def _note_on_key(held: HeldKey) -> str:
+    key = held.key
     sentences = [
         f"Jobs are parked for the concurrency key {key.label!r}, whose slots are all held by jobs that wait for a retry."
     ]
-    if error := exception_class(holder.exception).rpartition(".")[2]:
-        sentences.append(f"Job {holder.id} failed with {error}.")
+    if held.error:
+        sentences.append(f"Job {held.job} failed with {held.error}.")
     sentences.append(f"The next retry is due at {timestamp(key.next_retry)}.")
     if key.ordered:
         sentences.append("The key is ordered, so no later job may run first.")
-
-    # Never advise freeing the slots. The cause may be one bad job, but it may also be an outage. In an outage, the parked
-    # jobs would take the free slots, fail too, and use up their attempts.
-    sentences.append(
-        f"If a service is down, run `pgbus pause --key {shlex.quote(key.reference)}` until it is back, so that the jobs "
-        "keep their attempts. A circuit breaker on the task does that automatically."
-    )
+    sentences += _advice(held.error, f"`pgbus pause --key {shlex.quote(key.reference)}`", can_release=not key.ordered)
     return " ".join(sentences)
+
+
+def _note_on_many_keys(held_keys: Sequence[HeldKey]) -> str:
+    count = Count(len(held_keys), more=len(held_keys) == MAX_EXAMINED_KEYS)
+    sentences = [
+        f"Jobs are parked for {count} concurrency keys, whose slots are all held by jobs that wait for a retry."
+    ]
+    error = mode(held.error for held in held_keys)
+    if error:
+        job = next(held.job for held in held_keys if held.error == error)
+        sentences.append(f"The commonest error is {error}, as in job {job}.")
+
+    queues = sorted({queue for held in held_keys for queue in held.queues})
+    commands = " and ".join(f"`pgbus pause {shlex.quote(queue)}`" for queue in queues)
+    sentences += _advice(error, commands, can_release=not all(held.key.ordered for held in held_keys))
+    sentences.append("Pausing a queue also holds up its other jobs.")
+    return " ".join(sentences)
+
+
+def _advice(error: str, pause: str, *, can_release: bool) -> list[str]:
+    if error in CODE_ERRORS:
+        return [
+            "The fault is in the code or its installation.",
+            f"Run {pause} until a fix is deployed, so that the jobs keep their attempts.",
+        ]
+
+    sentences = [
+        f"If a service is down, run {pause} until it is back, so that the jobs keep their attempts.",
+        "A circuit breaker on the task does that automatically.",
+    ]
+    # In an outage, the parked jobs would take the freed slots, fail too, and use up their attempts.
+    suggests_outage = "Connect" in error or "Timeout" in error
+    if can_release and not suggests_outage:
+        sentences.append(
+            'If only a few jobs fail, declare the limit with on_retry="release", so that the healthy ones run meanwhile.'
+        )
+    return sentences

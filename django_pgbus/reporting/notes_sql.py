@@ -24,18 +24,28 @@ LONG_JOBS = Statement(
 )
 
 # For each concurrency key, finds the most frequent last error among the first `limit` holders that wait for a retry, and
-# one job that has it. A job that waits for a retry is in `pgbus_delayed`, and `errors` has an element for each failure.
+# one job that has it. `queues` are those of all these holders. A job that waits for a retry is in `pgbus_delayed`, and
+# `errors` has an element for each failure.
 HOLDERS_ERRORS = Statement(
     sql="""
-    SELECT wanted.key, commonest.id, commonest.exception
+    SELECT wanted.key, commonest.id, commonest.exception, commonest.queues
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
-        SELECT min(slot.message_id) AS id,
-               (SELECT errors -> -1 ->> 'exception' FROM pgbus_delayed WHERE id = slot.message_id) AS exception
-        FROM (
-            SELECT message_id FROM pgbus_semaphore_slots WHERE key = wanted.key ORDER BY ordinal LIMIT %(limit)s::int
-        ) AS slot
-        GROUP BY 2
+        WITH holder AS (
+            SELECT slot.message_id AS id, job.queue, job.exception
+            FROM (
+                SELECT message_id FROM pgbus_semaphore_slots WHERE key = wanted.key ORDER BY ordinal LIMIT %(limit)s::int
+            ) AS slot
+            CROSS JOIN LATERAL (
+                SELECT queue, errors -> -1 ->> 'exception' AS exception
+                FROM pgbus_delayed
+                WHERE id = slot.message_id
+                OFFSET 0
+            ) AS job
+        )
+        SELECT min(id) AS id, exception, ARRAY(SELECT DISTINCT queue::text FROM holder) AS queues
+        FROM holder
+        GROUP BY exception
         ORDER BY count(*) DESC, 1
         LIMIT 1
     ) AS commonest

@@ -156,6 +156,8 @@ def test_more_keys_are_marked_than_status_names(admin_client):
     for number in range(health.locks.MAX_STUCK_KEYS + 1):
         hang(one, f"hung-{number}")
     assert all(row["stuck"] for row in limited(admin_client).values())
+    *named, rest = [problem for problem in health.health_report().problems if problem.code == "stuck_lock"]
+    assert f"{len(named) + 1} locks" in rest.cause
 
 
 def test_many_quick_holders_do_not_hide_the_one_that_hangs(admin_client):

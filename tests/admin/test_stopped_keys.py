@@ -77,18 +77,33 @@ def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     assert pgbus("resume", "--key", "a").code == 1
 
 
-def test_status_names_the_first_halted_keys_and_counts_all():
+def halted_problems():
+    return [problem for problem in health_report().problems if problem.code == "halted_keys"]
+
+
+def test_status_names_a_repair_for_each_of_a_few_halted_keys():
     ids = {}
-    for key in "abcd":
+    for key in "abc":
         ids[key] = push.enqueue(key).id
         dead_letter(claim_one(worker=UNREGISTERED_WORKER))
 
-    *named, rest = [problem for problem in health_report().problems if problem.code == "halted_keys"]
-    assert [problem.subject for problem in named] == ["a", "b", "c"]
-    for problem in named:
+    assert [problem.subject for problem in halted_problems()] == ["a", "b", "c"]
+    for problem in halted_problems():
         assert f"pgbus retry {ids[problem.subject]}" in problem.action
         assert f"pgbus cancel {ids[problem.subject]}" in problem.action
-    assert rest.cause.startswith("4 keys")
+
+
+def test_status_names_one_repair_for_many_halted_keys():
+    for failing in (push, push_secretly, render):
+        for key in "abc":
+            failing.enqueue(key if failing is not render else f"unordered-{key}")
+            dead_letter(claim_one(worker=UNREGISTERED_WORKER))
+
+    (problem,) = halted_problems()
+    assert (problem.subject, problem.cause[:6]) == ("a, b, c and 3 more", "6 keys")
+    for command in re.findall(r"pgbus (retry [^;)]+)", problem.action):
+        assert pgbus(*command.split(), "--yes").code == 0
+    assert (halted_problems(), Message.objects.count()) == ([], 6)
 
 
 def test_status_masks_a_halted_key():

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import builtins
+import re
 from datetime import timedelta
 
 import pytest
 from django.urls import reverse
 from django.utils import timezone, translation
 
-from django_pgbus import Limit, Unique, enqueue_many, task
+from django_pgbus import Limit, Unique, circuit_breaker, enqueue_many, task
 from django_pgbus.doctor import queues as doctor_queues
 from django_pgbus.models import Message, UniquenessKey
 from django_pgbus.queues.stats import Count
@@ -37,6 +39,22 @@ def sync_everything(): ...
 @task(limit=Limit(to=1, key="ocr"), backoff=3600)
 def scan():
     raise ConnectionError("hunter2")
+
+
+@task(limit=Limit(to=1, key=lambda key, error: key), backoff=3600)
+def pay(key, error):
+    raise getattr(builtins, error)
+
+
+@task(limit=Limit(to=1, key=lambda key, error: key, ordered=True), backoff=3600)
+def pay_in_order(key, error):
+    raise getattr(builtins, error)
+
+
+@circuit_breaker(on=Exception)
+@task(backoff=3600)
+def import_what_is_missing():
+    raise ImportError
 
 
 @task
@@ -109,6 +127,49 @@ def test_the_note_of_an_outage_names_the_error_but_not_its_message():
     assert "hunter2" not in note
     assert pgbus(*note.split("`")[1].split()[1:]).code == 0
     assert noted() == []
+
+
+@COMMITTED
+def test_one_note_protects_all_of_many_keys():
+    for number in range(2 * 105):
+        pay.using(queue_name="payouts" if number % 105 < 104 else "mail").enqueue(str(number % 105), "ConnectionError")
+    run_burst()
+    (note,) = noted()
+    assert "105 " in note
+    commands = re.findall(r"`pgbus ([^`]+)`", note)
+    assert commands == ["pause mail", "pause payouts"]
+    assert [pgbus(*command.split()).code for command in commands] == [0, 0]
+    assert not [note for note in noted() if "pgbus pause" in note]
+
+
+@COMMITTED
+@pytest.mark.parametrize("keys", [1, 4])
+@pytest.mark.parametrize(
+    ("failing", "error", "blames_service", "names_release"),
+    [
+        (pay, "ValueError", True, True),
+        (pay_in_order, "ValueError", True, False),
+        (pay, "ConnectionRefusedError", True, False),
+        (pay, "ImportError", False, False),
+        (pay, "ModuleNotFoundError", False, False),
+    ],
+)
+def test_the_advice_fits_the_error(keys, failing, error, blames_service, names_release):
+    for number in range(2 * keys):
+        failing.enqueue(str(number % keys), error)
+    run_burst()
+    (note,) = noted()
+    assert error in note
+    assert ("service" in note, 'on_retry="release"' in note) == (blames_service, names_release)
+
+
+@COMMITTED
+def test_no_service_is_blamed_for_a_breaker_that_broken_code_has_opened():
+    for _ in range(10):
+        import_what_is_missing.enqueue()
+    run_burst()
+    (reason,) = [reason for reason in document("status")["reasons"] if "ImportError" in reason]
+    assert "service" not in reason
 
 
 def overview(client):

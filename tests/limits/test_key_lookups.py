@@ -184,7 +184,6 @@ def test_status_notes_a_key_once_all_its_holders_wait_for_retries():
     (note,) = notes()
     assert "payments" in note
     assert "pause --key payments" in note
-    assert "on_retry" not in note
     assert note not in document("status")["reasons"]
     ran = pgbus("status", "--check")
     assert note in ran.out

@@ -9,6 +9,7 @@ A lock is *stuck* if its jobs have been parked for `STUCK_AFTER`, and it has not
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -16,18 +17,18 @@ from typing import Final
 
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.limits.stats import StoppedKey, stopped_keys
+from django_pgbus.limits.stats import StoppedKey, halting_tasks, stopped_keys
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import forcing, formatting
 from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
 from django_pgbus.reporting.health.problem import Problem, search_query
-from django_pgbus.reporting.health.wording import MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age
+from django_pgbus.reporting.health.wording import CODE_ERRORS, MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age, list_names
 from django_pgbus.reporting.holders_sql import STUCK_KEYS
 from django_pgbus.reporting.key_masking import names_of
 from django_pgbus.tasks.secret_keys import ListedKey
 
 STUCK_AFTER: Final = timedelta(minutes=15)
-MAX_STUCK_KEYS: Final = 4
+MAX_STUCK_KEYS: Final = MAX_LISTED_NAMES
 MAX_SCANNED_LOCKS: Final = 20_000
 
 
@@ -38,6 +39,7 @@ class StuckKey(ListedKey):
     is_uniqueness_key: bool
     seconds: float
     needs_force: bool  # A running sync job holds the key, and a plain cancellation would not interrupt it.
+    total: int  # the number of all stuck keys, of which only the first are listed
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +48,15 @@ class HaltedKeys:
 
     listed: Sequence[StoppedKey]
     total: Count
+    tasks: Sequence[str] = ()  # those of all the dead letters; only read if some keys are not listed
 
 
 def stuck_keys() -> list[StuckKey]:
     """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
     # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key. `holder` is the id of a
     # job that has the key, and `waiter` that of a job parked behind it. `reach` limits how many locks are examined.
-    rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_STUCK_KEYS)
+    all_rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_SCANNED_LOCKS)
+    rows = all_rows[:MAX_STUCK_KEYS]
 
     # A key's name may contain a secret, which only the arguments of its jobs reveal. A uniqueness key has no `holder`.
     job_ids = [job_id for row in rows for job_id in (row.holder, row.waiter) if job_id]
@@ -65,13 +69,14 @@ def stuck_keys() -> list[StuckKey]:
             is_uniqueness_key=row.waits_for == "key",
             seconds=row.seconds,
             needs_force=(row.waits_for, row.key) in held_by_sync_jobs,
+            total=len(all_rows),
         )
         for row in rows
     ]
 
 
 def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
-    """Yield a problem for each stuck lock, which links to a search for its key."""
+    """Yield a problem for each of the first stuck locks, and one with their number if there are more."""
     for key in keys:
         cause = gettext("Jobs have been parked behind this lock for %(age)s, and it has not been released.")
         cause %= {"age": age(key.seconds)}
@@ -89,6 +94,11 @@ def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
             query=search_query(key.reference),
         )
 
+    if keys and (total := keys[0].total) > len(keys):
+        cause = ngettext("In total, %(number)s lock is stuck.", "In total, %(number)s locks are stuck.", total)
+        cause %= {"number": formatting.number(total)}
+        yield Problem(code="stuck_lock", subject=gettext("Locks"), cause=cause, action="", page="semaphore")
+
 
 def halted_keys(total: Count) -> HaltedKeys:
     """Return the first of the `total` halted keys, with masked names. If there is none, this makes no query."""
@@ -96,11 +106,15 @@ def halted_keys(total: Count) -> HaltedKeys:
         return HaltedKeys([], total)
     keys = [key for key in stopped_keys(None, MAX_LISTED_NAMES) if key.job]  # The others are paused.
     masked_names = names_of([key.job for key in keys if key.job])
-    return HaltedKeys([replace(key, name=masked_names.get(key.key, key.name)) for key in keys], total)
+    listed = [replace(key, name=masked_names.get(key.key, key.name)) for key in keys]
+    return HaltedKeys(listed, total, halting_tasks() if total.number > MAX_LISTED_NAMES else ())
 
 
 def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
-    """Yield a problem for each of the first halted keys, and one with their number if there are more."""
+    """Yield a problem for each halted key, or one for all if there are many."""
+    if halted.tasks:
+        yield _many_halted_keys_problem(halted)
+        return
     for key in halted.listed:
         action = gettext("Fix the cause, then retry it (pgbus retry %(job)s) or cancel it (pgbus cancel %(job)s).")
         yield Problem.about(
@@ -112,27 +126,29 @@ def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
             query="#stopped",
         )
 
-    if halted.total.number > MAX_LISTED_NAMES:
-        cause = ngettext(
-            "%(number)s key is halted by a dead letter, and its jobs wait.",
-            "%(number)s keys are halted by dead letters, and their jobs wait.",
-            halted.total.number,
-        ) % {"number": formatting.count(halted.total)}
-        yield Problem(
-            code="halted_keys",
-            subject=gettext("Locks"),
-            cause=cause,
-            action=gettext("Fix the cause, then retry or cancel."),
-            page="semaphore",
-            query="#stopped",
-        )
+
+def _many_halted_keys_problem(halted: HaltedKeys) -> Problem:
+    cause = ngettext(
+        "%(number)s key is halted by a dead letter, and its jobs wait.",
+        "%(number)s keys are halted by dead letters, and their jobs wait.",
+        halted.total.number,
+    ) % {"number": formatting.count(halted.total)}
+    commands = "; ".join(f"pgbus retry --task {shlex.quote(task)}" for task in halted.tasks)
+    return Problem(
+        code="halted_keys",
+        subject=list_names([key.label for key in halted.listed], halted.total.number),
+        cause=cause,
+        action=gettext("Fix the cause, then retry them all (%(commands)s).") % {"commands": commands},
+        page="semaphore",
+        query="#stopped",
+    )
 
 
 def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
     """Yield a problem for each of the first open breakers, and one with their number if there are more."""
-    action = gettext("Restore the service. The jobs then continue by themselves.")
     for breaker in breakers.listed[:MAX_LISTED_NAMES]:
         cause = _describe_breaker(breaker)
+        action = _repair_of_breakers([breaker])
         yield Problem.about(
             [breaker.label], code="open_breaker", cause=cause, action=action, page="semaphore", query="#stopped"
         )
@@ -145,10 +161,16 @@ def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
             code="open_breaker",
             subject=gettext("Locks"),
             cause=cause,
-            action=action,
+            action=_repair_of_breakers(breakers.listed),
             page="semaphore",
             query="#stopped",
         )
+
+
+def _repair_of_breakers(breakers: Sequence[OpenBreaker]) -> str:
+    if all((breaker.exception or "").rpartition(".")[2] in CODE_ERRORS for breaker in breakers):
+        return gettext("Deploy a fix. The jobs then continue by themselves.")
+    return gettext("Restore the service. The jobs then continue by themselves.")
 
 
 def _describe_breaker(breaker: OpenBreaker) -> str:

@@ -12,6 +12,10 @@ from django_pgbus.reporting import formatting
 
 MAX_LISTED_NAMES: Final = 3
 MAX_NAME_CHARACTERS: Final = 200
+# No service causes these errors, so waiting for one does not end them.
+CODE_ERRORS: Final = frozenset(
+    {"ImportError", "ModuleNotFoundError", "NameError", "UnboundLocalError", "SyntaxError", "IndentationError"}
+)
 
 
 def age(seconds: float) -> str:
