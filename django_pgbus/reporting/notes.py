@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from statistics import mode
@@ -112,9 +112,9 @@ class HeldKey:
     queues: frozenset[str]  # those of the holders, unless they are paused
 
 
-def retry_notes(paused_queues: Collection[str]) -> list[str]:
+def retry_notes() -> list[str]:
     """Return advice for the keys whose parked jobs wait only for retries. Many keys with a like cause share one note."""
-    held_keys = _held_keys(paused_queues)
+    held_keys = _held_keys()
     by_broken_code = [held for held in held_keys if held.error in CODE_ERRORS]
     by_other_errors = [held for held in held_keys if held.error not in CODE_ERRORS]
 
@@ -127,9 +127,13 @@ def retry_notes(paused_queues: Collection[str]) -> list[str]:
     return notes
 
 
-def _held_keys(paused_queues: Collection[str]) -> list[HeldKey]:
+def _held_keys() -> list[HeldKey]:
     keys = {key.key: key for key in concurrency_stats.held_by_retries(MAX_EXAMINED_KEYS)}
-    rows = notes_sql.HOLDERS_ERRORS.rows(keys=list(keys), limit=MAX_HOLDERS) if keys else ()
+    if not keys:
+        return []
+
+    paused_queues = {queue.name for queue in queue_stats.queues() if queue.paused}
+    rows = notes_sql.HOLDERS_ERRORS.rows(keys=list(keys), limit=MAX_HOLDERS)
     return [
         HeldKey(keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues)
         for row in rows

@@ -106,7 +106,7 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
     if totals and totals.running:
         notes += long_job_notes()
     if report.parked:
-        notes += retry_notes([queue.name for queue in report.queues or () if queue.paused])
+        notes += retry_notes()
     notes += report.notes
 
     # `or_empty()` returns {} if the database refuses a read, as for a missing privilege, so that the rest of the status
