@@ -20,7 +20,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 from django.db import connections, router
 
-from django_pgbus.durations import as_seconds
+from django_pgbus.durations import as_seconds, parse_seconds
 from django_pgbus.reprs import short_repr
 
 ANY_QUEUE = "*"
@@ -446,11 +446,16 @@ def _patch_groups(value: Any) -> tuple[str, ...]:
 
 
 def _parse(text: str, kind: str) -> Any:
-    """Parse a string as a boolean, list or number. Return the string unchanged if that is not possible."""
+    """Parse a string as a boolean, list, duration or number. An invalid boolean or number is returned unchanged."""
     if kind in {"paths", "names", "patch_groups"}:
         return text.replace(",", " ").split()
     if kind == "flag":
         return _FLAGS.get(text.strip().lower(), text)
+    if kind == "duration":
+        try:
+            return parse_seconds(text)
+        except ValueError as error:
+            raise ValueError(f"must be a number of seconds or a duration. {error}") from None
     if kind != "text":
         for number in (int, float):
             with contextlib.suppress(ValueError):

@@ -63,6 +63,7 @@ def test_an_unknown_name_gets_a_suggestion():
         ("MAX_ATTEMPTS", "2.5", "whole number"),
         ("MAX_ATTEMPTS", "0", "at least 1"),
         ("POLL_INTERVAL", "nan", "must be a number"),
+        ("SHUTDOWN_GRACE", "3.600", "thousands"),
         ("POLL_INTERVAL", "inf", "must be finite"),
         ("MCP_PAYLOADS", "maybe", "True or False"),
         ("POLL_INTERVAL", -1, "at least"),
@@ -85,6 +86,7 @@ def test_a_wrong_value_is_refused_with_a_clear_error(name, value, says):
     [
         ("VISIBILITY_TIMEOUT", "30", 30.0),
         ("POLL_INTERVAL", "0.5", 0.5),
+        ("SHUTDOWN_GRACE", "2min", 120.0),
         ("THREADS", " 4\n", 4),
         ("HEALTH_PORT", "8001", 8001),
         ("BACKOFF_JITTER", "0.25", 0.25),

@@ -7,19 +7,21 @@ from argparse import ArgumentTypeError
 from ipaddress import IPv6Address
 from typing import Final
 
+from django_pgbus.durations import parse_seconds
 from django_pgbus.worker.cpus import usable_cpus
 
 MAX_NAME_LENGTH: Final = 63
 MAX_PORT: Final = 65_535
+MIN_BYTES_WITHOUT_UNIT: Final = 16 << 20  # No process fits in less, so kilobytes or megabytes were meant.
 BYTES_BY_UNIT: Final = {"": 1, "B": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
 
 def seconds(text: str) -> float:
-    """Parse a number of seconds that may be zero."""
+    """Parse a number of seconds, or a duration such as 10min, that may be zero."""
     try:
-        value = float(text)
-    except ValueError:
-        raise ArgumentTypeError(f"Expected a number of seconds, got {text!r}.") from None
+        value = parse_seconds(text)
+    except ValueError as error:
+        raise ArgumentTypeError(str(error)) from None
     if not 0 <= value < math.inf:  # also rejects NaN
         raise ArgumentTypeError(f"Expected a finite number of seconds that is not negative, got {text!r}.")
     return value
@@ -69,6 +71,10 @@ def size(text: str) -> int:
         value = math.nan  # This fails the check below.
     if unit not in BYTES_BY_UNIT or not 0 < value < math.inf:
         raise ArgumentTypeError(f"Expected an amount of memory, such as 512M or 2G, got {text!r}.")
+    if text.strip()[-1].isdigit() and value < MIN_BYTES_WITHOUT_UNIT:
+        raise ArgumentTypeError(
+            f"Expected an amount of memory with a unit, such as 512M or 2G, got {text!r}, which is too small to be bytes."
+        )
     return int(value * BYTES_BY_UNIT[unit])
 
 

@@ -45,6 +45,7 @@ def bearer(request: HttpRequest) -> str | None:
 
 def is_token(token: str, expected: str | None) -> bool:
     """Compare a token with the configured one in constant time. If no token is configured, return False."""
+    expected = (expected or "").strip()  # A secret file often ends in a line break, which no header can carry.
     if not expected:
         return False
     try:

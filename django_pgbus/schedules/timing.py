@@ -26,6 +26,7 @@ from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.reprs import short_repr
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+DAY: Final = timedelta(days=1)
 MIN_INTERVAL: Final = timedelta(seconds=1)
 MAX_INTERVAL: Final = timedelta(days=3660)
 MAX_CRON_CHARS: Final = 500
@@ -192,9 +193,12 @@ def parse_timing(cron: object = None, every: object = None, timezone: object = N
     if (cron is None) == (every is None):
         got = "neither" if cron is None else "both"
         raise InvalidSchedule(f"Expected either a cron expression or every=, got {got}.", field="cron")
-    zone = _zone_name(timezone)
+    zone = zone_name(timezone)
     if every is not None:
-        return Timing(cron=None, every=_interval(every), timezone=zone)
+        interval = _interval(every)
+        if timezone is not None:
+            _refuse_ignored_zone(interval, zone)
+        return Timing(cron=None, every=interval, timezone=zone)
     if not isinstance(cron, str):
         raise InvalidSchedule(
             f"cron must be a string such as '30 2 * * *', got {type(cron).__name__}. For an interval, use every=.",
@@ -203,7 +207,20 @@ def parse_timing(cron: object = None, every: object = None, timezone: object = N
     return _cron_timing(cron, zone)
 
 
-def _zone_name(timezone: object) -> str:
+def _refuse_ignored_zone(every: timedelta, zone: str) -> None:
+    """Refuse an interval that would start at the zone's midnight if it counted from there, but counts from UTC's."""
+    fits_days = not DAY % every or not every % DAY
+    offsets = (datetime(datetime.now(UTC).year, month, 1, tzinfo=ZoneInfo(zone)).utcoffset() for month in (1, 7))
+    if fits_days and any(offset and offset % every for offset in offsets):
+        raise InvalidSchedule(
+            f"An interval counts from midnight UTC, so the time zone {zone} would have no effect. Remove the time zone "
+            "or, for a local time of day, use a cron expression such as '0 0 * * *'.",
+            field="timezone",
+        )
+
+
+def zone_name(timezone: object) -> str:
+    """Return the IANA name of a time zone, or raise InvalidSchedule. None stands for the setting TIME_ZONE."""
     if timezone is None:
         timezone = settings.TIME_ZONE or "UTC"
     name: object = timezone

@@ -189,7 +189,8 @@ def test_ordinary_spellings_are_accepted(admin_client):
         ({"cron": "0 8 * January - june MON, Wednesday"}, "cron", "0 8 * Jan-jun MON,Wed"),
         ({"cron": "@daily"}, "cron", "0 0 * * *"),
         ({"cron": "", "every": " 300 "}, "every", timedelta(minutes=5)),
-        ({"cron": "", "every": "1h 30 Min"}, "every", timedelta(minutes=90)),
+        ({"cron": "", "every": "1 00:00:00", "timezone": ""}, "every", timedelta(days=1)),
+        ({"cron": "", "every": "1h 30 Min", "timezone": "UTC"}, "every", timedelta(minutes=90)),
     ):
         assert admin_client.post(url("add"), {**SAVE, **typed}).status_code == 302, typed
         assert getattr(Schedule.objects.get(), field) == stored
@@ -197,6 +198,14 @@ def test_ordinary_spellings_are_accepted(admin_client):
     errors = admin_client.post(url("add"), {**SAVE, "timezone": "Berlin", "args": "[7 8]"}).context["form"].errors
     assert "Europe/Berlin" in errors["timezone"][0]
     assert "column 4" in errors["args"][0]
+
+
+def test_an_interval_is_saved_with_the_prefilled_zone_and_shown_for_an_edit(admin_client, settings):
+    settings.TIME_ZONE = SAVE["timezone"]
+    admin_client.post(url("add"), {**SAVE, "cron": "", "every": "1d"})
+    form = admin_client.get(url("edit", Schedule.objects.get())).context["form"]
+    assert form["every"].value() == "1 00:00:00"
+    assert not form.fields["every"].has_changed(form.initial["every"], "24h")
 
 
 def test_errors_are_shown_at_their_field(admin_client):
@@ -207,6 +216,10 @@ def test_errors_are_shown_at_their_field(admin_client):
         ("cron", {"cron": "0 0 30 2 *"}),
         ("cron", {"every": "60"}),
         ("every", {"cron": "", "every": "0"}),
+        ("every", {"cron": "", "every": "24:00"}),
+        ("every", {"cron": "", "every": "nan"}),
+        ("every", {"cron": "", "every": "1e99"}),
+        ("timezone", {"cron": "", "every": "1d", "timezone": "Asia/Tokyo"}),
         ("timezone", {"timezone": "Mars/Olympus"}),
         ("args", {"args": "[" * 100_000}),
         ("args", {"args": "[NaN]"}),

@@ -28,6 +28,11 @@ def test_the_token_grants_access(scheme: str) -> None:
     assert status(f"{scheme} {TOKEN}") == 200
 
 
+def test_a_token_from_a_file_matches_without_its_line_break() -> None:
+    assert status(f"Bearer {TOKEN}", wanted=f"{TOKEN}\r\n") == 200
+    assert status("Bearer ", wanted="\n") == 401
+
+
 @pytest.mark.parametrize(
     "given",
     [

@@ -154,7 +154,7 @@ def test_descending_ranges_and_times_that_never_exist_are_refused(cron):
         (("0 8 * * SAT-SUN", None, "UTC"), ("0 8 * * 0,6", None, "Etc/UTC"), True),
         (("0 0-23 * * *", None, BERLIN), ("@hourly", None, "Europe/Paris"), True),
         (("*/5 * * * *", None, BERLIN), (None, 300, "UTC"), True),
-        (("@daily", None, BERLIN), (None, 86400, BERLIN), False),
+        (("@daily", None, BERLIN), (None, 86400, None), False),
         (("0 8 * * *", None, "Europe/London"), ("0 8 * * *", None, "UTC"), False),
         (("* * * * *", None, "UTC"), ("* * 1-30 * *", None, "UTC"), False),
         (("0 0 28 2 *", None, "UTC"), ("0 0 L 2 *", None, "UTC"), False),
@@ -210,3 +210,11 @@ def test_due_slots_are_correct_after_a_long_outage(cron, every, count):
     due = due_slots(parse_timing(cron, every, "UTC"), utc("01-01"), now, "all", 2)
     assert due.to_enqueue == (now - minute, now)
     assert due.missed == SlotRange(first=utc("01-01"), last=now - 2 * minute, count=count)
+
+
+def test_an_interval_refuses_a_zone_that_it_would_ignore():
+    for hours, zone in ((24, BERLIN), (6, NEW_YORK), (168, "Europe/London"), (1, "Asia/Kolkata")):
+        with pytest.raises(InvalidSchedule, match="midnight UTC"):
+            parse_timing(every=timedelta(hours=hours), timezone=zone)
+    for minutes, zone in ((1440, None), (1440, "UTC"), (60, BERLIN), (7, BERLIN)):
+        assert parse_timing(every=minutes * 60, timezone=zone).every == timedelta(minutes=minutes)

@@ -235,7 +235,15 @@ def test_omitted_options_come_from_the_settings():
 
 @pytest.mark.parametrize(
     ("text", "size"),
-    [("512M", 512 << 20), ("512MB", 512 << 20), ("512MiB", 512 << 20), ("1.5g", 3 << 29), ("100", 100), ("2K", 2048)],
+    [
+        ("512M", 512 << 20),
+        ("512MB", 512 << 20),
+        ("512MiB", 512 << 20),
+        ("1.5g", 3 << 29),
+        ("2K", 2048),
+        ("100B", 100),
+        ("536870912", 512 << 20),
+    ],
 )
 def test_sizes_are_parsed(text, size):
     assert argument_types.size(text) == size
@@ -253,7 +261,10 @@ def test_sizes_are_parsed(text, size):
         (argument_types.seconds, "nan", "not negative"),
         (argument_types.seconds, "inf", "finite"),
         (argument_types.seconds, "-1", "not negative"),
-        (argument_types.seconds, "soon", "Expected a number of seconds, got"),
+        (argument_types.seconds, "soon", "Expected a duration"),
+        (argument_types.seconds, "3.600", "thousands"),
+        (argument_types.size, "512", "with a unit"),
+        (argument_types.size, "2000000", "with a unit"),
         (argument_types.positive_seconds, "0", "above 0"),
         (argument_types.count, "0", "at least 1"),
         (argument_types.count, "1.5", "Expected a whole number, got"),

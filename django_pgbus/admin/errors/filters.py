@@ -42,11 +42,8 @@ def query_string(filters: Mapping[str, str], **changes: Any) -> str:
 
 def job_filter(filters: Mapping[str, str], *, states: Iterable[str] = ()) -> JobFilter:
     """Return the filter for these values. Raise ValueError with a message for the user if one is invalid."""
-    try:
-        since = parse_time(filters["since"]) if "since" in filters else None
-        until = parse_time(filters["until"]) if "until" in filters else None
-    except ValueError:
-        raise ValueError(gettext("Enter a time such as 30m, 1h, 7d or 2025-01-31 14:00.")) from None
+    since = parse_time(filters["since"]) if "since" in filters else None
+    until = parse_time(filters["until"], since=since) if "until" in filters else None
     if since and until and since > until:
         raise ValueError(gettext("The start of the time range must not be after its end."))
     return JobFilter(

@@ -149,7 +149,7 @@ class JobSearch:
         states = self._states(places)
         try:
             since = self._time("since")
-            until = self._time("until")
+            until = self._time("until", since)
             worker = _worker_id(self.values.get("worker", ""), snapshot)
         except ValueError as error:
             raise InvalidSearchError(str(error)) from error
@@ -192,8 +192,8 @@ class JobSearch:
             states += [state for state in STATES_BY_QUERY_NAME[name] if stats.STATES[state] in places]
         return states
 
-    def _time(self, name: str) -> datetime | None:
-        return parse_time(self.values[name]) if name in self.values else None
+    def _time(self, name: str, since: datetime | None = None) -> datetime | None:
+        return parse_time(self.values[name], since=since) if name in self.values else None
 
     def _id(self, name: str, parse: Callable[[str], Id | None]) -> Id | None:
         """Return the id in a parameter, or None if it is not set. `parse` returns None for an invalid text."""

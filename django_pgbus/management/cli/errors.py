@@ -23,6 +23,7 @@ from django_pgbus.management.cli.options import (
     add_limit,
     add_scan_options,
     explain_no_match,
+    note_time_range,
     read_deadline,
     read_filter,
     read_limit,
@@ -62,6 +63,7 @@ def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadlin
     # An entry that waits for a retry can be selected as "retrying" or, like a job, as "delayed".
     states = read_states(options, (*STATES, "retrying")) or STATES
     filter = dead_entries.entry_filter(options, states)
+    note_time_range(terminal, filter)
     groups, is_complete = entry_groups(filter, stream_or_group(options), deadline=deadline)
     document = {
         # The fields about jobs are empty, but present, so that scripts always get the same fields.
@@ -80,6 +82,7 @@ def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadlin
 
 def _list_jobs_and_entries(terminal: Terminal, options: Options, limit: int, deadline: float) -> None:
     filter = read_filter(options, allowed_states=STATES)
+    note_time_range(terminal, filter)
     job_scan = _scan_jobs(terminal, filter, read_text(options, "cursor"), deadline)
     open_breakers = breakers.failing(filter)
     stream_groups: Sequence[EntryGroup] = []

@@ -26,6 +26,7 @@ from django_pgbus.management.cli.options import (
     add_limit,
     add_scan_options,
     explain_no_match,
+    note_time_range,
     read_deadline,
     read_filter,
     read_limit,
@@ -71,6 +72,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     soonest = options["soonest"]
     filter = read_filter(options, allowed_states=DELAYED, default_states=DELAYED) if soonest else read_filter(options)
     filter = replace(filter, kind="workflows" if options["workflows"] else "")
+    note_time_range(terminal, filter)
     autodiscover(send_signal=False)  # A stream entry's arguments are masked unless its handler's module is imported.
 
     if options["csv"]:

@@ -83,6 +83,13 @@ def read_deadline(options: Options) -> float:
     return time.monotonic() + parse_integer(options["timeout"], "--timeout", 0, MAX_SCAN_SECONDS)
 
 
+def note_time_range(terminal: Terminal, filter: JobFilter) -> None:
+    """Show --since and --until as they were understood."""
+    ends = [f"{name} {timestamp(at)}" for name, at in (("since", filter.since), ("until", filter.until)) if at]
+    if ends and not terminal.as_json:
+        terminal.note(f"Searching {' '.join(ends)}.")
+
+
 def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
     """Say that no job matches, and name the likely cause if there is one."""
     states = f" in state {' or '.join(filter.states)}" if filter.states else ""
@@ -119,7 +126,7 @@ def read_filter(
     search_text = read_text(options, "search").strip()
     error_group = read_text(options, "group").strip()
     since = read_parsed(options, "since", inputs.parse_time)
-    until = read_parsed(options, "until", inputs.parse_time)
+    until = read_parsed(options, "until", lambda text: inputs.parse_time(text, since=since))
 
     if since and until and since > until:
         raise UsageError(f"--since must be before --until, got {timestamp(since)} and {timestamp(until)}.")

@@ -18,6 +18,7 @@ from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
+from django_pgbus.durations import parse_duration
 from django_pgbus.insights.stats import or_empty, paces
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
@@ -26,7 +27,6 @@ from django_pgbus.management.cli.options import parse_integer, read_parsed
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.notes import long_job_notes, retry_notes
@@ -59,7 +59,7 @@ def _add_arguments(parser: ArgumentParser) -> None:
 def _run(terminal: Terminal, options: Options) -> None:
     # None without --watch, and otherwise its seconds. `call_command()` may also pass True or False.
     watch = options["watch"]
-    ignore_dead_older_than = read_parsed(options, "ignore_dead_older_than", inputs.parse_duration)
+    ignore_dead_older_than = read_parsed(options, "ignore_dead_older_than", parse_duration)
     if watch is None or watch is False:
         status = _read_status(ignore_dead_older_than)
         terminal.result(status, _render)

@@ -114,7 +114,7 @@ def apply(steps: Sequence[Step]) -> None:
                 definition.target.load(),
                 cron=definition.timing.cron,
                 every=definition.timing.every,
-                timezone=definition.timing.timezone,
+                timezone=definition.timing.timezone if definition.timing.cron else None,
                 args=step.entry.args,
                 kwargs=step.entry.kwargs,
                 missed=definition.missed,

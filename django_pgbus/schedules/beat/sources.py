@@ -24,7 +24,7 @@ from django_pgbus.schedules.beat.entries import (
     expand,
     to_cron,
 )
-from django_pgbus.schedules.timing import Timing, parse_timing
+from django_pgbus.schedules.timing import Timing, parse_timing, zone_name
 from django_pgbus.tasks.lookup import imported
 
 # --- Read a `beat_schedule` dict ----------------------------------------------------------------------------
@@ -121,14 +121,19 @@ def rounded(timing: Timing) -> Timing:
     return parse_timing("@daily" if every == day else f"0 */{every // hour} * * *", timezone=timing.timezone)
 
 
+def _interval(every: Any, timezone: Any) -> Timing:
+    """Return an interval's timing, with Celery's time zone for `rounded()`."""
+    return replace(parse_timing(every=every), timezone=zone_name(timezone))
+
+
 def timing_of(value: Any, timezone: Any) -> Timing:
     """Translate an entry's `schedule`. Raises UntranslatableError or InvalidSchedule."""
     if isinstance(value, (int, float, timedelta)):
-        return parse_timing(every=value, timezone=timezone)
+        return _interval(value, timezone)
     # Match the schedule's exact class, because a subclass can override is_due() and run at any time.
     class_name = type(value).__name__
     if class_name == "schedule":
-        return parse_timing(every=value.run_every, timezone=timezone)
+        return _interval(value.run_every, timezone)
     if class_name in ("crontab", "TzAwareCrontab"):
         if class_name == "TzAwareCrontab":
             timezone = value.tz or timezone
@@ -204,7 +209,7 @@ def _row_timing(row: Row, cron: Row | None, interval: Row | None, timezone: str)
             raise UntranslatableError(
                 f"Cannot read the interval of {interval['every']} {interval['period']!r}. Correct the row."
             ) from None
-        return parse_timing(every=every, timezone=timezone)
+        return _interval(every, timezone)
     if cron:
         expression = to_cron({name: expand(name, cron[name]) for name in FIELDS})
         own_zone = cron.get("timezone") if getattr(settings, "DJANGO_CELERY_BEAT_TZ_AWARE", True) else None

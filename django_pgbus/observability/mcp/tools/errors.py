@@ -85,13 +85,14 @@ def pgbus_errors(
     """
     try:
         errors.check_cursor(cursor)
+        start = parse_time(since) if since else None
         filter = JobFilter(
             states=(errors.JOB_STATES[state],) if state else (),
             task=task,
             queue=queue,
             exception=exception,
-            since=parse_time(since) if since else None,
-            until=parse_time(until) if until else None,
+            since=start,
+            until=parse_time(until, since=start) if until else None,
         )
     except ValueError:
         # Do not pass on the error's text, which may repeat what the client sent.
