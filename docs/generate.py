@@ -772,8 +772,8 @@ Configure pgbus with the `PGBUS` dict in your project's settings. Every key is o
 PGBUS = {"VISIBILITY_TIMEOUT": 30, "SHUTDOWN_GRACE": 60}
 ```
 
-Values may be strings, so that they can come from environment variables: `"30"`, `"0.5"`, `"true"` (or `yes`, `on`, `1`) and
-`"false"` (or `no`, `off`, `0`). An empty string means the default.
+Values may be strings, so that they can come from environment variables: `"30"`, `"0.5"`, `"10min"`, `"true"`
+(or `yes`, `on`, `1`) and `"false"` (or `no`, `off`, `0`). An empty string means the default.
 
 pgbus reads the dict on first use, and again after `override_settings`. The system check
 [pgbus.E001](checks.md#pgbus-e001) reports unknown keys and invalid values."""
