@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 MAX_LENGTH: Final = 100
+MAX_BY_LENGTH: Final = 10_000
 # Control characters (C0, DEL and C1), format characters (which include the bidirectional overrides), surrogates, and
 # line and paragraph separators.
 ESCAPED_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
@@ -40,6 +41,12 @@ def short_repr(value: object, max_length: int = MAX_LENGTH) -> str:
 def shorten(text: str, max_length: int = MAX_LENGTH) -> str:
     """Cut text that needs no quotes. The "..." comes on top of `max_length`."""
     return text if len(text) <= max_length else f"{text[:max_length]}..."
+
+
+def check_by(by: object) -> None:
+    """Raise ValueError if `by`, which says who has done an operator's action, is too long for a log line."""
+    if len(str(by)) > MAX_BY_LENGTH:
+        raise ValueError(f"by must have at most {MAX_BY_LENGTH:,} characters, got {short_repr(by)}. Pass a name.")
 
 
 def escaped(text: str, *, keep_layout: bool = False) -> str:

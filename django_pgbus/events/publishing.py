@@ -22,10 +22,12 @@ from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.text_ids import id_from_text, text_to_store
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
+from django_pgbus.formats import bulk
 from django_pgbus.formats.document import PLAIN, Document, with_external_id
 from django_pgbus.formats.payload import encode_typed, encode_value
 from django_pgbus.postgres.idle_transactions import bounded
-from django_pgbus.postgres.values import texts
+from django_pgbus.postgres.keys import length_problem
+from django_pgbus.postgres.values import pieces, texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
@@ -63,7 +65,7 @@ def publish(
     priority: from -100 to 100. It defaults to the priority of each subscription.
     delay: how long to wait before the handlers run, in seconds or as a timedelta.
     event_id: pass the same id when you publish an event again, so that idempotent handlers process it only once. It is
-        a UUID or any non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string.
+        a UUID or a non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string.
         Events on different topics are different events, even if they have the same id.
 
     Invalid arguments raise InvalidTopic, InvalidPayload, TypeError or ValueError before any SQL runs. InvalidPayload
@@ -90,7 +92,7 @@ def publish_many(
     """
     if isinstance(event_ids, str):
         raise TypeError(f"event_ids must be a list with one id per event, got the string {short_repr(event_ids)}.")
-    pairs = [_checked_pair(index, pair) for index, pair in enumerate(events)]
+    pairs = bulk.encode_all(events, "events", _checked_pair, size=lambda pair: len(pair[1]))
     return _publish(pairs, event_ids, headers, correlation_id, priority, delay)
 
 
@@ -157,6 +159,8 @@ def _publish(
     )
 
     headers_json = _encode_headers(headers, correlation_id)
+    if len(pairs) > 1:  # Each event stores its own copy of the headers.
+        bulk.check_total(sum(len(payload) + len(headers_json) for _, payload in pairs), "events")
     bodies = [event_body(payload, headers_json) for _, payload in pairs]
     if callers_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
         bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, callers_ids, strict=True)]
@@ -188,13 +192,12 @@ def _store_and_signal(
     """Return the number of jobs that each event has got. `bodies` are the complete JSON documents to store."""
     if len(ids) == 1 and options.delay is None:
         counts = [_store_one(ids[0], topics[0], bodies[0], options.priority)]
-    elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
+    elif len(chunks := pieces(bodies, MAX_EVENTS_PER_STATEMENT)) <= 1:
         counts = _store_many(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()), bounded():
             counts = []
-            for start in range(0, len(ids), MAX_EVENTS_PER_STATEMENT):
-                chunk = slice(start, start + MAX_EVENTS_PER_STATEMENT)
+            for chunk in chunks:
                 counts += _store_many(ids[chunk], topics[chunk], bodies[chunk], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):
         if copies:
@@ -318,4 +321,6 @@ def _checked_id(value: object) -> UUID:
         raise TypeError(f"event_id must be a string or a uuid.UUID, got {short_repr(value)}.")
     if not value:
         raise ValueError("event_id must identify the event, got an empty string. Pass None to get a new id.")
+    if problem := length_problem(value):
+        raise ValueError(f"event_id {problem}. Pass a shorter id, such as a hash.")
     return id_from_text(value)

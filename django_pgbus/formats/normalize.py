@@ -33,7 +33,8 @@ MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
-_COUNTED_AS_EMPTY = frozenset({type(None), bool, int, float, datetime.datetime, *TYPED})
+_LEAST_SIZES: Final = {type(None): len("null"), bool: len("true"), float: len("0.0")}
+_LEAST_TYPE_ENTRY: Final = len('[["args"],"date"]')  # what `walk.types` adds for a typed value
 
 _MAX_KEY_LENGTH_IN_ERROR: Final = 60
 _MAX_PATH_STEPS_IN_ERROR: Final = 10
@@ -82,40 +83,58 @@ def deeper_than(limit: int, value: Any) -> bool:
     return True
 
 
-def least_size(value: Any, stop_above: int, depth: int = 0) -> int:
+def least_size(value: Any, stop_above: int, names: set[Any] | None = None, depth: int = 0) -> int:
     """
-    Return a lower bound for the bytes that `value` takes as JSON, without copying any of it.
+    Return a lower bound for the bytes that `value` takes as JSON, without copying any string or container.
 
-    Measuring stops as soon as the size exceeds `stop_above`. `depth` is the number of containers around the value.
-    Raises RecursionError if the value is cyclic or nested too deeply.
+    Measuring stops as soon as the size exceeds `stop_above`. The keys of the measured dicts are added to `names`. `depth`
+    is the number of containers around the value. Raises RecursionError if the value is cyclic or nested too deeply.
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
-        if isinstance(value, (str, bytes)):
-            return len(value)
-        if kind in _COUNTED_AS_EMPTY or isinstance(value, _BYTES) or not isinstance(value, (Mapping, Sequence)):
-            return 0  # It is small, or the encoder will refuse it.
+        if isinstance(value, TYPED):
+            return _least_text_size(value) + _LEAST_TYPE_ENTRY + len(",0") * depth
+        if isinstance(value, (str, *_BYTES)) or not isinstance(value, (Mapping, Sequence)):
+            return _least_text_size(value)
         kind = dict if isinstance(value, Mapping) else list
-    if depth > MAX_DEPTH:
+    if depth >= MAX_DEPTH:
         raise RecursionError
 
-    size = len(value)  # A comma or a bracket follows each part.
+    # A comma or a bracket follows each part. A key also has two quotes and a colon.
+    size = 1 + len(value) * (4 if kind is dict else 1)
     if size > stop_above:
         return size
     parts = value
     if kind is dict:
         for key in value:
-            size += len(key) if type(key) is str else least_size(key, stop_above, depth + 1)
+            size += len(key) if type(key) is str else _least_text_size(key)
+        if names is not None:
+            names.update(value)
         parts = value.values()
     for part in parts:
         part_type = type(part)
         if part_type is str:  # Strings and scalars are handled here, which saves a call for each.
             size += len(part)
-        elif part_type not in _COUNTED_AS_EMPTY:
-            size += least_size(part, stop_above - size, depth + 1)
+        elif part_type is int:
+            size += part.bit_length() >> 2 or 1
+        elif part_type in _LEAST_SIZES:
+            size += _LEAST_SIZES[part_type]
+        else:
+            size += least_size(part, stop_above - size, names, depth + 1)
             if size > stop_above:
                 break
     return size
+
+
+def _least_text_size(value: Any) -> int:
+    """Return a lower bound for the characters of a dict key, or of a value that is no container."""
+    if isinstance(value, (str, bytes)):
+        return len(value)
+    if isinstance(value, int):
+        return value.bit_length() >> 2 or 1  # A digit holds less than four bits.
+    if isinstance(value, decimal.Decimal):
+        return len(decimal.Decimal.__str__(value))
+    return 1  # It is short, or the encoder will refuse it.
 
 
 class _Walk:

@@ -66,6 +66,9 @@ class Payload(NamedTuple):
     text: str
     args: list[Any]
     kwargs: dict[str, Any]
+    names: tuple[str, ...] | None = (
+        None  # the keys of all dicts in the arguments, including `kwargs`, if they are known
+    )
 
 
 @contextmanager
@@ -97,16 +100,21 @@ def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
     return prepare(args, kwargs).text
 
 
-def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
-    """Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored."""
+def prepare(args: Sequence[Any], kwargs: Mapping[str, Any], *, with_names: bool = False) -> Payload:
+    """
+    Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored.
+
+    `with_names` asks for `Payload.names`, which the fast path notes while it measures the arguments.
+    """
+    names: set[str] | None = set() if with_names else None
     positional = list(args)
     document = {"args": positional, "kwargs": kwargs}
     limit = size_limit()
     max_encoded_bytes = limit + _MAX_ENCODED_EXCESS_BYTES
     # Measure the two parts separately. Measuring the whole document would take three times as long for a typical call.
     try:
-        size = least_size(positional, max_encoded_bytes, depth=1) if positional else 0
-        size += least_size(kwargs, max_encoded_bytes, depth=1) if kwargs else 0
+        size = least_size(positional, max_encoded_bytes, names) if positional else 0
+        size += least_size(kwargs, max_encoded_bytes, names) if kwargs else 0
     except _JSON_ERRORS:  # The slow path finds the invalid part, such as a cycle.
         return _prepare_slowly(document)
     if size > max_encoded_bytes:
@@ -119,7 +127,7 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     raw, decoded = round_trip
     if len(raw) > limit:
         raise _arguments_too_large(raw, decoded)
-    return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
+    return Payload(raw.decode(), decoded["args"], decoded["kwargs"], None if names is None else tuple(names))
 
 
 def _prepare_slowly(document: dict[str, Any]) -> Payload:

@@ -6,10 +6,12 @@ import hashlib
 import re
 from typing import Final
 
+from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidKey
 
 MAX_KEY_BYTES: Final = 255  # An index entry may use at most a third of a page.
 MAX_LABEL_CHARACTERS: Final = 1000
+MAX_KEY_CHARACTERS: Final = 4 * 1024 * 1024
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
@@ -20,9 +22,19 @@ def key_problem(key: object) -> str | None:
         return f"must be a string, got {type(key).__name__}"
     if not key:
         return "is empty"
+    if problem := length_problem(key):
+        return problem
     if _UNUSABLE.search(key):
         return "contains a NUL byte or half of a surrogate pair, which PostgreSQL cannot store"
     return None
+
+
+def length_problem(key: str) -> str | None:
+    """Like `key_problem()`, but test only the length. A key may spell out all arguments of a job, with escapes."""
+    if len(key) <= MAX_KEY_CHARACTERS:
+        return None
+    limit = max(MAX_KEY_CHARACTERS, 4 * get_settings().MAX_PAYLOAD_BYTES)
+    return f"must have at most {limit:,} characters, got {len(key):,}" if len(key) > limit else None
 
 
 def check_key(key: object) -> None:

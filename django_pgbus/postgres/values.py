@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
@@ -38,6 +38,23 @@ def json_texts(values: Iterable[str]) -> str:
     An array literal would escape every quote, which the driver escapes again and PostgreSQL then undoes twice.
     """
     return "\x1e".join(values)
+
+
+# The driver makes several copies of a statement's parameters.
+MAX_PIECE_CHARACTERS: Final = 8_000_000
+
+
+def pieces(values: Sequence[str], max_count: int) -> list[slice]:
+    """Return the slices of `values` to send at a time. Only a slice of one value can exceed `MAX_PIECE_CHARACTERS`."""
+    slices = []
+    start = 0
+    while start < len(values):
+        count = max_count
+        while count > 1 and sum(map(len, values[start : start + count])) > MAX_PIECE_CHARACTERS:
+            count //= 2
+        slices.append(slice(start, start + count))
+        start += count
+    return slices
 
 
 def _formatted(element_format: str, values: tuple[float, ...]) -> str:

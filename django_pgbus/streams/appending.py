@@ -21,7 +21,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.values import json_texts
+from django_pgbus.postgres.values import json_texts, pieces
 from django_pgbus.queues import wake
 from django_pgbus.streams import logs, logs_sql, partitions
 from django_pgbus.streams.logs import StreamTable
@@ -62,7 +62,7 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
         _copy(log, payloads)
         return len(payloads)
 
-    write = insert if len(payloads) <= MAX_INSERT_ENTRIES else copy
+    write = insert if len(pieces(payloads, MAX_INSERT_ENTRIES)) <= 1 else copy
     return _insert_with_retries(stream, len(payloads), write)
 
 
@@ -135,8 +135,8 @@ def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
     statement = f"COPY {log_table(log.id)} (payload) FROM STDIN"
     with connection.wrap_database_errors, connection.cursor() as cursor, cursor.copy(statement) as copy:
         # Send the entries in pieces, so that they are never all copied into one string.
-        for start in range(0, len(payloads), MAX_INSERT_ENTRIES):
-            lines = "\n".join(payloads[start : start + MAX_INSERT_ENTRIES])
+        for piece in pieces(payloads, MAX_INSERT_ENTRIES):
+            lines = "\n".join(payloads[piece])
             copy.write(lines.replace("\\", "\\\\") + "\n")
 
 

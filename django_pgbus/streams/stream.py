@@ -27,6 +27,7 @@ from django.db import DatabaseError
 
 from django_pgbus.durations import as_seconds, looks_like_days
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
+from django_pgbus.formats import bulk
 from django_pgbus.formats.payload import decode_value, encode_value
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.reprs import short_repr
@@ -137,8 +138,8 @@ class Stream:
         """
         Append several entries atomically and in order, and return how many were appended.
 
-        Uses one INSERT, or COPY for more than 1,000 entries. Raises InvalidPayload (before any SQL runs) or
-        StreamDoesNotExist.
+        Uses one INSERT, or COPY for more than 1,000 entries or very large ones. Raises InvalidPayload (before any SQL
+        runs) or StreamDoesNotExist.
         """
         # These types are iterable, but passing one here is almost certainly a mistake.
         if isinstance(payloads, (str, bytes, bytearray, Mapping)):
@@ -148,7 +149,7 @@ class Stream:
                 path="payloads",
             )
 
-        encoded = [_encoded(index, payload) for index, payload in enumerate(payloads)]
+        encoded = bulk.encode_all(payloads, "payloads", _encoded, size=len)
         return appending.append_many(self.name, encoded) if encoded else 0
 
     def read(self, after: int = 0, limit: int = 100) -> list[Entry]:

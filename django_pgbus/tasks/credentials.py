@@ -50,6 +50,11 @@ def is_certain_credential(name: str) -> bool:
     return bool(_CERTAIN.fullmatch(name))
 
 
+def may_name_credentials(names: Collection[str]) -> bool:
+    """Return False if none of these names is that of a credential. One search is faster than a test of each name."""
+    return may_hold_credentials('"'.join(names) + '"')
+
+
 def may_hold_credentials(text: str) -> bool:
     """Return False if no key in this JSON or repr is named like a credential, so that it need not be decoded."""
     return bool(_QUOTED_NAME.search(text.lower()))

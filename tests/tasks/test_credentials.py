@@ -9,7 +9,8 @@ import pytest
 from django_pgbus import Batch, Limit, current_batch, signals, task, workflows
 from django_pgbus.compat import InvalidTask
 from django_pgbus.models import DeadLetter
-from django_pgbus.tasks import job_credentials, rules, secret_keys
+from django_pgbus.tasks import create, job_credentials, rules, secret_keys
+from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.credentials import is_credential, may_hold_credentials
 from django_pgbus.tasks.masking import MASK, credentials_in, masked, scrubbed
 from django_pgbus.tasks.task import with_sensitive
@@ -61,6 +62,39 @@ def test_only_the_key_with_a_credential_is_encrypted_in_the_log(monkeypatch, cap
     signals.key_taken_over.send(sender=None, key="order-17", name="")
     assert "order-17" in caplog.text
     assert "tok_12345" not in caplog.text
+
+
+@task(limit=Limit(to=1, key=lambda url: url))
+def download(url, rows, password="", **options): ...
+
+
+@task(limit=Limit(to=1, key=lambda url: url))
+def load(url, rows, **options): ...
+
+
+def shown_key(a_task, *args, **kwargs):
+    [job] = create.new_jobs(a_task.get_backend(), a_task, [prepare_call(a_task, args, kwargs)])
+    [rule] = job.constraints.rules
+    return rule.name or rule.key
+
+
+@pytest.mark.parametrize(
+    ("a_task", "args", "kwargs"),
+    [
+        (download, [[], "tok_12345"], {}),
+        (load, [[]], {"apiKey": "tok_12345"}),
+        (load, [[{"id": 1}, {"headers": {"X-Api-Key": "tok_12345"}}]], {}),
+        (load, [({b"token": "tok_12345"},)], {}),
+    ],
+    ids=["parameter", "keyword", "nested", "converted"],
+)
+def test_a_key_shows_no_credential_of_any_argument(a_task, args, kwargs):
+    assert shown_key(a_task, "/a?t=tok_12345", *args, **kwargs) == f"/a?t={MASK}"
+
+
+def test_an_enqueue_does_not_search_arguments_without_the_name_of_a_credential(monkeypatch):
+    monkeypatch.setattr(rules, "secrets_of", lambda *call: pytest.fail("The arguments were searched."))
+    assert shown_key(load, "/a", [{"id": 1, "note": "token"}], max_tokens=5) == "/a"
 
 
 @task

@@ -1,16 +1,18 @@
-"""A failure can always be stored: masked first, then escaped and shortened."""
+"""A failure can always be stored: masked, escaped and shortened."""
 
 from __future__ import annotations
 
 import json
 import traceback
 import uuid
+from urllib.parse import quote
 
 import pytest
 from django.db import connection
 
 from django_pgbus.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.postgres import values
+from django_pgbus.tasks import scrubbing
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import COMMITTED
@@ -75,6 +77,33 @@ def test_a_long_secret_is_masked_before_anything_is_cut(shape):
         assert "secret-" not in text
         assert "in caught" in text
         assert f"{type(error).__name__}: start" in text
+
+
+def test_only_the_ends_of_a_huge_message_are_masked():
+    lengths = []
+
+    def scrub(text):
+        lengths.append(len(text))
+        return without(text, ["hunter2"])
+
+    text = describe(caught(ValueError(f"start hunter2 {'. ' * 500_000} hunter2 end")), scrub=scrub).traceback
+    assert f"start {MASK}" in text
+    assert f"{MASK} end" in text
+    assert sum(lengths) < 150_000
+
+
+@pytest.mark.parametrize("written", [str, quote, lambda secret: secret.encode().hex()])
+@pytest.mark.parametrize("share", [0.2, 0.5, 0.8])
+def test_a_secret_at_the_cut_of_a_huge_message_shows_no_part(monkeypatch, written, share):
+    monkeypatch.setattr(scrubbing, "_EXCERPT_LENGTH", 3000)
+    secret = "ÿ€" * 15
+    quoted = written(secret)
+    # The filler is a secret too. Its mask is short, so the text next to the cut would be among what is stored.
+    filler = "x" * (3000 - int(len(quoted) * share) - 1)
+    error = caught(ValueError(f"{filler} {quoted} {'.' * 5000} {quoted} {filler}"))
+    text = describe(error, scrub=scrubbing.Scrubber([secret, filler])).traceback
+    assert "ValueError" in text
+    assert written("ÿ") not in text
 
 
 def test_a_deep_stack_keeps_its_innermost_frame():

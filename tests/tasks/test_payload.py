@@ -10,6 +10,7 @@ import sys
 import tracemalloc
 from collections import OrderedDict, UserDict, deque, namedtuple
 from dataclasses import dataclass
+from decimal import Decimal
 from types import MappingProxyType
 from uuid import UUID
 
@@ -213,6 +214,13 @@ def test_depth_is_bounded(writer):
     assert decode(encode([[[[1], {}]] * 300], {}))[0] == [[[[1], {}]] * 300]
 
 
+def test_a_value_may_have_exactly_100_levels(writer):
+    for write in (encode_result, lambda value: encode_value(value, "entry", "The entry takes")):
+        assert write(nested(100)) == "[" * 100 + "]" * 100
+        with pytest.raises(InvalidPayload, match="100 levels"):
+            write(nested(101))
+
+
 def test_cycles_are_refused(writer):
     order: dict = {"lines": []}
     order["lines"].append({"order": order})
@@ -251,9 +259,25 @@ def test_size_is_bounded_and_the_largest_argument_named(writer, settings):
         lambda text: {text: 1},
         lambda text: [text[:1000]] * 5000,
         lambda text: [0] * len(text),
+        lambda text: [Decimal("9.90")] * 200_000,
+        lambda text: [Decimal("1" * 5000)] * 1000,
+        lambda text: [10**4000] * 1000,
+        lambda text: {10**4000 + number: None for number in range(1000)},
         lambda text: (UUID(int=1), UserDict(rows=deque([text]))),
     ],
-    ids=["text", "bytes", "subclass", "key", "shared", "numbers", "converted"],
+    ids=[
+        "text",
+        "bytes",
+        "subclass",
+        "key",
+        "shared",
+        "numbers",
+        "decimals",
+        "digits",
+        "integers",
+        "int keys",
+        "converted",
+    ],
 )
 def test_a_huge_value_is_refused_without_being_copied(writer, settings, build):
     settings.PGBUS = {"MAX_PAYLOAD_BYTES": 1000}

@@ -1,0 +1,52 @@
+"""
+Limit the total size of a bulk call, such as `enqueue_many()`.
+
+Such a call encodes all of its items before any SQL, so that an invalid one stores nothing. It holds them all in memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Any, Final, TypeVar
+
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.normalize import least_size
+from django_pgbus.formats.payload import size_limit
+
+T = TypeVar("T")
+
+MAX_CHARACTERS: Final = 250_000_000
+# A list that passes this size is measured as a whole, so that it can be refused before the rest is encoded.
+MEASURE_ABOVE: Final = 16_000_000
+
+
+def encode_all(items: Iterable[Any], name: str, encode: Callable[[int, Any], T], size: Callable[[T], int]) -> list[T]:
+    """Return `encode(index, item)` for each item, or raise InvalidPayload if their sizes add up to more than the limit."""
+    encoded = []
+    total = 0
+    check_above = MEASURE_ABOVE
+    for index, item in enumerate(items):
+        encoded.append(one := encode(index, item))
+        total += size(one)
+        if total > check_above:
+            check_total(total, name)
+            check_above = _limit()
+            if isinstance(items, (list, tuple)):
+                with suppress(RecursionError):  # Encoding names the item that is too deep.
+                    check_total(least_size(items, check_above), name)
+    return encoded
+
+
+def check_total(characters: int, name: str) -> None:
+    """Raise InvalidPayload if the items of one call are too large together. `name` is their parameter, such as "rows"."""
+    if characters > MAX_CHARACTERS and characters > _limit():
+        raise InvalidPayload(
+            f"The {name} take more than the {_limit():,} characters of JSON that one call can store. Split them into "
+            "several calls, inside transaction.atomic() if all or none must be stored.",
+            path=name,
+        )
+
+
+def _limit() -> int:
+    return max(MAX_CHARACTERS, size_limit())
