@@ -33,7 +33,7 @@ MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
-_LEAST_SIZES: Final = {type(None): len("null"), bool: len("true"), float: len("0.0")}
+_COUNTED_AS_EMPTY: Final = frozenset({type(None), bool, float})
 _LEAST_TYPE_ENTRY: Final = len('[["args"],"date"]')  # what `walk.types` adds for a typed value
 
 _MAX_KEY_LENGTH_IN_ERROR: Final = 60
@@ -116,10 +116,9 @@ def least_size(value: Any, stop_above: int, names: set[Any] | None = None, depth
         if part_type is str:  # Strings and scalars are handled here, which saves a call for each.
             size += len(part)
         elif part_type is int:
-            size += part.bit_length() >> 2 or 1
-        elif part_type in _LEAST_SIZES:
-            size += _LEAST_SIZES[part_type]
-        else:
+            if part > 999_999_999 or part < -999_999_999:  # Comparing is much faster than measuring each integer.
+                size += part.bit_length() // 4
+        elif part_type not in _COUNTED_AS_EMPTY:
             size += least_size(part, stop_above - size, names, depth + 1)
             if size > stop_above:
                 break
@@ -131,7 +130,7 @@ def _least_text_size(value: Any) -> int:
     if isinstance(value, (str, bytes)):
         return len(value)
     if isinstance(value, int):
-        return value.bit_length() >> 2 or 1  # A digit holds less than four bits.
+        return value.bit_length() // 4  # A digit holds less than four bits.
     if isinstance(value, decimal.Decimal):
         return len(decimal.Decimal.__str__(value))
     return 1  # It is short, or the encoder will refuse it.

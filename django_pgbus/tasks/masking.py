@@ -272,8 +272,12 @@ def masked_by_key(body: Any, names: Collection[str] = (), readable: Collection[s
     return body
 
 
-def without_quotes(body: Any, secrets: Sequence[Any]) -> Any:
-    """Return a JSON value in which no string quotes these secrets, as a URL may quote the token that is stored beside it."""
+def without_quotes(body: Any, secrets: Sequence[Any], *, whole: bool = False) -> Any:
+    """
+    Return a JSON value in which no string quotes these secrets, as a URL may quote the token that is stored beside it.
+
+    With `whole`, all of such a string is masked.
+    """
     scrub = Scrubber(secrets)
 
     def scrubbed_part(part: Any) -> Any:
@@ -282,7 +286,8 @@ def without_quotes(body: Any, secrets: Sequence[Any]) -> Any:
                 return {key: scrubbed_part(value) for key, value in part.items()}
             case list():
                 return [scrubbed_part(value) for value in part]
-        return scrub(part) if isinstance(part, str) and part is not MASK else part
+        masked_part = scrub(part) if isinstance(part, str) and part is not MASK else part
+        return MASK if whole and isinstance(part, str) and masked_part != part else masked_part
 
     return scrubbed_part(body) if secrets else body
 

@@ -156,9 +156,14 @@ class Scrubber:
         return _BASE64.sub(mask, text)
 
 
+def is_huge(text: str) -> bool:
+    """Return whether `masked_excerpt()` leaves out the middle of this text."""
+    return len(text) > 2 * _EXCERPT_LENGTH
+
+
 def masked_excerpt(text: str, scrub: Callable[[str], str]) -> str:
     """Return `scrub(text)`, but only for the start and the end of a huge text, which would take long to mask."""
-    if len(text) <= 2 * _EXCERPT_LENGTH:
+    if not is_huge(text):
         return scrub(text)
     # A secret that was cut in two may not be recognized, so drop what is next to the cut. Do that after masking, which
     # can shrink the text before it to almost nothing.

@@ -290,6 +290,18 @@ def test_edit_keeps_a_nested_credential_with_its_own_item(admin_client):
     assert json.loads(Schedule.objects.get().payload)["args"] == [{"accounts": accounts, "size": 2}, "tok"]
 
 
+def test_edit_masks_a_value_that_quotes_a_credential_also_beside_an_error(admin_client):
+    account = {"url": f"https://example.com/?p={SECRET}", "password": SECRET, "size": 1}
+    one = a_schedule(target=charge, args=[account, "tok"])
+    page = admin_client.get(url("edit", one))
+    (shown, _) = json.loads(page.context["form"].initial["args"])
+    refused = admin_client.post(url("edit", one), {**SAVE, "args": json.dumps([{**shown, "size": "\x00"}, MASK])})
+    assert list(refused.context["form"].errors) == ["args"]
+    assert SECRET.encode() not in page.content + refused.content
+    admin_client.post(url("edit", one), {**SAVE, "args": json.dumps([{**shown, "size": 2}, MASK])})
+    assert json.loads(Schedule.objects.get().payload)["args"] == [{**account, "size": 2}, "tok"]
+
+
 A, B = {"host": "a", "password": "first"}, {"host": "b", "password": "second"}
 TWIN = {**A, "password": "second"}
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import traceback
+import tracemalloc
 import uuid
 from urllib.parse import quote
 
@@ -77,6 +78,20 @@ def test_a_long_secret_is_masked_before_anything_is_cut(shape):
         assert "secret-" not in text
         assert "in caught" in text
         assert f"{type(error).__name__}: start" in text
+
+
+@pytest.mark.parametrize("shape", ["message", "cause", "note"])
+def test_a_huge_message_is_neither_formatted_nor_logged_whole(shape):
+    error = SHAPES[shape]("line\n" * 1_000_000)
+    tracemalloc.start()
+    try:
+        failure = describe(error)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 15_000_000
+    assert "in caught" in failure.traceback
+    assert len("".join(traceback.format_exception(failure.exc_info))) < MAX_TRACEBACK_BYTES
 
 
 def test_only_the_ends_of_a_huge_message_are_masked():
