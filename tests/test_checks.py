@@ -81,7 +81,7 @@ def test_the_test_project_passes_the_checks():
     ("declared", "message"),
     [
         ({"MAX_ATTEMPT": 3}, "Did you mean 'MAX_ATTEMPTS'?"),
-        ({"POLL_INTERVAL": "soon"}, "PGBUS['POLL_INTERVAL'] must be a number of seconds or a timedelta"),
+        ({"POLL_INTERVAL": "soon"}, "PGBUS['POLL_INTERVAL'] must be a number of seconds or a duration"),
         ({"VISIBILITY_TIMEOUT": 30, "BEAT_INTERVAL": 15}, "one late heartbeat could make a job run twice"),
         (["nonsense"], "PGBUS must be a dict, got list."),
     ],
