@@ -21,10 +21,11 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 from django.contrib import admin
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponseBadRequest
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
 from django.utils.module_loading import import_string
+from django.utils.translation import gettext
 from django.views.decorators.debug import sensitive_post_parameters
 
 from django_pgbus.conf import get_settings
@@ -47,6 +48,8 @@ FIELD_VALUE_OR_CONTROL: Final = (
     r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]"
     r"|\r(?!\n)"
 )
+
+MAX_QUERY_CHARACTERS: Final = 10_000  # A page repeats its search and filters in many links.
 
 # Python can raise a deadlock error if one thread imports a package while another imports a module of that package.
 _importing: Final = threading.RLock()
@@ -111,6 +114,23 @@ def refusing_tenants(view: Callable[..., Any]) -> Callable[..., Any]:
     return wrapper
 
 
+def refusing_long_queries(view: Callable[..., Any]) -> Callable[..., Any]:
+    """Refuse a request whose search, filters and other parameters together exceed `MAX_QUERY_CHARACTERS`."""
+
+    @wraps(view)
+    def wrapper(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        length = sum(len(name) + len(value) for name, values in request.GET.lists() for value in values)
+        if length <= MAX_QUERY_CHARACTERS:
+            return view(request, *args, **kwargs)
+        text = gettext(
+            "Expected at most %(most)s characters in the search and filters, got %(length)s. Go back and shorten them."
+        )
+        text %= {"most": MAX_QUERY_CHARACTERS, "length": length}
+        return HttpResponseBadRequest(text, content_type="text/plain; charset=utf-8")
+
+    return wrapper
+
+
 class Entry(ModelAdmin):
     """The routes and permissions of a read-only page."""
 
@@ -124,7 +144,7 @@ class Entry(ModelAdmin):
         install_menu(self.admin_site)  # Django reads `urls` before any request, even while the page is a stand-in.
         patterns = self.get_urls()
         for pattern in patterns:
-            pattern.callback = refusing_tenants(escaping_controls(pattern.callback))
+            pattern.callback = refusing_tenants(refusing_long_queries(escaping_controls(pattern.callback)))
         return patterns
 
     def get_view(self, name: str) -> Any:

@@ -16,10 +16,12 @@ from uuid import UUID
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
+from django_pgbus.events.handlers import handlers as declared_handlers
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
 from django_pgbus.queues import requirements
 from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.tasks.lookup import autodiscover
 
 MAX_COPIES: Final = 50
 MAX_SUBSCRIPTIONS: Final = 200
@@ -113,17 +115,17 @@ def counts() -> Counts:
 
 def pending(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
-    return [_copy(row) for row in stats_sql.PENDING.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
+    return [_copy(row) for row in stats_sql.PENDING.rows(**_search(text), most=most)]
 
 
 def dead(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the dead-lettered handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [_copy(row) for row in stats_sql.DEAD.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
+    return [_copy(row) for row in stats_sql.DEAD.rows(**_search(text), most=most)]
 
 
 def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [_copy(row) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
+    return [_copy(row) for row in stats_sql.PROCESSED.rows(**_search(text), most=most)]
 
 
 def recent(places: Iterable[str], most: int) -> list[RecentEvent]:
@@ -169,7 +171,7 @@ def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[Subscri
 
     `text` selects the subscriptions whose pattern or handler path contains it, or whose pattern matches it as a topic.
     """
-    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, reach=MAX_SEARCHED_ROWS, most=most)
+    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, named=_named_handlers(text), reach=MAX_SEARCHED_ROWS, most=most)
     return [SubscriptionStats(**row._asdict()) for row in rows]
 
 
@@ -273,7 +275,7 @@ def counters() -> Counters:
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims whose handler path contains `text`: pending ones first, then the latest completed."""
-    rows = stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease_interval())
+    rows = stats_sql.CLAIMS.rows(**_search(text), most=most, lease=_lease_interval())
     return _claims(rows)
 
 
@@ -288,6 +290,19 @@ def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
         UnroutedTopic(topic=row.topic, number=Count(row.amount, more=row.rows > MAX_COUNT), last_at=row.last_at)
         for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=MAX_COUNT, most=most)
     ]
+
+
+def _search(text: str) -> dict[str, Any]:
+    return {"text": text.lower(), "named": _named_handlers(text), "reach": MAX_SEARCHED_ROWS}
+
+
+def _named_handlers(text: str) -> list[str]:
+    """Return the names of the handlers that have one, and whose dotted path contains `text`."""
+    if not text:
+        return []
+    autodiscover(send_signal=False)
+    handlers = declared_handlers.copy().values()
+    return [handler.name for handler in handlers if handler.name and text.lower() in handler.path.lower()]
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:

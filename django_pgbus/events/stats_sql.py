@@ -5,6 +5,7 @@ Lists are ordered by job id, which is the publishing order. An event id has no o
 
 A search for `text` reads up to `reach` rows of an index, and returns up to `most`. A count reads `limit` + 1 rows, so
 that the caller can tell whether there are more. An inner ORDER BY follows an index, which lets the LIMIT end the scan.
+A handler with a name is stored under that name, so `named` lists the names of those whose path contains `text`.
 
 An event claim is pending until it has a `completed_at`. A pending claim is `silent` if its own lease and that of its job
 (`holder`) have both expired, which means that its worker has stopped sending heartbeats. `LEASES_CAN_EXPIRE` is false for
@@ -19,7 +20,8 @@ _PARKED_COLUMNS = """'parked' AS place, 'parked' AS state, parked.id, parked.eve
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
                    NULL AS ended_at"""
 
-_MATCHES = "strpos(lower(topic), %(text)s::text) > 0 OR strpos(lower(task), %(text)s::text) > 0"
+_MATCHES = """strpos(lower(topic), %(text)s::text) > 0 OR strpos(lower(task), %(text)s::text) > 0
+              OR task = ANY (%(named)s::text[])"""
 _TABLES = {
     "line": "pgbus_messages",
     "delayed": "pgbus_delayed",
@@ -265,6 +267,7 @@ SUBSCRIPTIONS = Statement(
     ) AS known
     WHERE strpos(lower(known.pattern), lower(%(text)s::text)) > 0
        OR strpos(lower(known.handler), lower(%(text)s::text)) > 0
+       OR known.handler = ANY (%(named)s::text[])
        OR CASE
               WHEN string_to_array(known.pattern, '.') <@ string_to_array(%(text)s::text || '.*.#', '.')
               THEN '.' || %(text)s::text ~ known.regex
@@ -426,7 +429,7 @@ CLAIMS = Statement(
                 ORDER BY open.message_id
                 LIMIT %(reach)s::int
             ) AS pending
-            WHERE strpos(lower(pending.handler), %(text)s::text) > 0
+            WHERE strpos(lower(pending.handler), %(text)s::text) > 0 OR pending.handler = ANY (%(named)s::text[])
             ORDER BY pending.message_id
             LIMIT %(most)s::int
         )
@@ -442,7 +445,7 @@ CLAIMS = Statement(
                 ORDER BY done.completed_at DESC
                 LIMIT %(reach)s::int
             ) AS completed
-            WHERE strpos(lower(completed.handler), %(text)s::text) > 0
+            WHERE strpos(lower(completed.handler), %(text)s::text) > 0 OR completed.handler = ANY (%(named)s::text[])
             ORDER BY completed.completed_at DESC
             LIMIT %(most)s::int
         )

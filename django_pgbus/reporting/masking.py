@@ -94,6 +94,11 @@ class Code:
         return positional_names
 
     @property
+    def handler_path(self) -> str:
+        """Return the dotted path of an event handler, whose jobs may be stored under its name instead, or else ""."""
+        return str(self.imported.path) if self.kind == "handler" and self.importable else ""
+
+    @property
     def importable(self) -> bool:
         """Return False if the code was renamed or removed, or is deployed only on other servers."""
         return self.imported is not None

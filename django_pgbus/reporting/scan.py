@@ -306,10 +306,11 @@ class Scan:
             batch=filter.batch,
             event=filter.event,
             kind=filter.kind,
-            # A job may contain the text if it matches the patterns, or if the text is its own id or its event's.
+            # A job may contain the text if it matches the patterns, or if the text names it, its event or its key.
             patterns=matcher.patterns if matcher else [],
             id=matcher.id if matcher else None,
             named_event=self.typed_event_id,
+            named_key=matcher.key if matcher and matcher.is_encrypted_key else None,  # Any other key may be a guess.
             limit=limit,
             max_bytes=MAX_FETCHED_BYTES,  # The result ends early once its payloads and errors add up to this.
             **_where_patterns_apply(matcher.codes if matcher else Codes()),
@@ -326,14 +327,14 @@ def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
     """
     return {
         "plain": [key for key, code in codes.items() if code.declares_no_secrets],
-        "parameters": [_searchable_parameters(code) for code in codes.values() if code.declares_no_secrets],
+        "parameters": [_unstored_names(code) for code in codes.values() if code.declares_no_secrets],
         "hidden": [key for key, code in codes.items() if not code.importable],
     }
 
 
-def _searchable_parameters(code: Code) -> str:
-    """Return a task's parameters as "order_id= user= ", because a payload does not name its positional arguments."""
-    return "".join(f"{name}= " for name in code.parameters)
+def _unstored_names(code: Code) -> str:
+    """Return the searchable names that a job's row may lack: a handler's path, or parameters as "order_id= user= "."""
+    return code.handler_path + "".join(f"{name}= " for name in code.parameters)
 
 
 def _possible_states(filter: JobFilter) -> list[str]:

@@ -226,7 +226,7 @@ _MATCHES_NAME = """(
 # that cannot contain it, and are never applied to a value that may be secret. The caller therefore lists the code it knows:
 #
 #   plain        the keys of the code that declares nothing sensitive
-#   parameters   for each key in `plain`, that code's parameter names, as in "order_id= user= "
+#   parameters   for each key in `plain`, that code's parameter names, as in "order_id= user= ", or a handler's path
 #   hidden       the keys of the code that cannot be imported
 
 # The key of the job's code, as `masking.Codes` computes it: "PATH" for a task, " PATH" for an event handler, and
@@ -271,13 +271,14 @@ _JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT = """
     concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
     ~ ALL (%(patterns)s::text[])
 """
-# A job passes if there is no search text, or if the text is its own id or its event's. `plain` lists the code that declares
-# nothing sensitive, and `hidden` the code that cannot be imported. A job of any other code may have secrets and always
-# passes, because only Python can mask it and then look for the text.
+# A job passes if there is no search text, or if the text is its id, its event's or its encrypted key. `plain` lists the code
+# that declares nothing sensitive, and `hidden` the code that cannot be imported. A job of any other code may have secrets
+# and always passes, because only Python can mask it and then look for the text.
 _MAY_CONTAIN_TEXT = f"""
     CASE
         WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true
         WHEN job.event_id = %(named_event)s::uuid THEN true
+        WHEN job.key = %(named_key)s::text OR strpos(job.constraints::text, %(named_key)s::text) > 0 THEN true
         WHEN code.key = ANY (%(plain)s::text[]) THEN {_JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT}
         WHEN code.key = ANY (%(hidden)s::text[]) THEN {_JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT}
         ELSE true

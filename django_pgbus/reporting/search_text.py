@@ -34,6 +34,7 @@ from django_pgbus.reporting.masking import (
     masked_payload,
     stored_attempts,
 )
+from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK, has_injected_arguments
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.results import parsed_id
@@ -69,11 +70,14 @@ class Matcher:
     """
     A search text. A job matches if it contains the whole text or, without `phrase`, each of its words.
 
-    `id` is the job id that the text spells, if any. `patterns` are the regular expressions for SQL, which must all match.
+    `id` is the job id that the text spells, if any, and `key` the stored key that it would spell or refer to.
+    `patterns` are the regular expressions for SQL, which must all match.
     """
 
     def __init__(self, text: str, *, phrase: bool = False) -> None:
         self.id = parsed_id(text.removeprefix("#"))
+        self.key = secret_keys.resolve(text)
+        self.is_encrypted_key = self.key != text
         self.codes = Codes()
         self._whole = _Term(text)
 
@@ -99,10 +103,22 @@ class Matcher:
         if job.id == self.id:  # The text is this job's id.
             return True
         code = self.codes.of(job.task, job.topic, job.event_id)
+        if self._is_key_of(job, code):
+            return True
         parts = list(_searchable_parts(job, code))
         if self._whole.is_in(parts):
             return True
         return bool(self._words) and all(word.is_in(parts) for word in self._words)
+
+    def _is_key_of(self, job: Any, code: Code) -> bool:
+        """Return whether the text names one of the job's stored keys. Only its encrypted reference names a secret one."""
+        job_constraints = constraints.parse_or_empty(job.constraints)
+        if self.key not in {job.key, *(rule.key for rule in job_constraints.rules)}:
+            return False
+        if self.is_encrypted_key:
+            return True
+        payload = masked_payload(code, job.payload)  # None if the secrets are unknown
+        return payload is not None and MASK not in masked_key(job_constraints.name_of(self.key), payload.secrets)
 
 
 def _words_longest_first(text: str) -> list[str]:
@@ -115,7 +131,7 @@ def _words_longest_first(text: str) -> list[str]:
 
 def _searchable_parts(job: Any, code: Code) -> Iterator[Part]:
     """Yield a job's names, exception classes, arguments, keys and error messages, all masked."""
-    yield from (job.task, job.topic or "", job.event_id or "")
+    yield from (job.task, code.handler_path, job.topic or "", job.event_id or "")
     attempts = stored_attempts(job.errors)
     for attempt in attempts:
         yield str(attempt.get("exception") or "")

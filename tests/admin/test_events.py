@@ -901,7 +901,8 @@ def test_an_event_search_among_many_other_jobs_uses_its_index() -> None:
         ArchivedFactory(**rows.event())
         cursor.execute("ANALYZE pgbus_archive")
         cursor.execute(
-            "EXPLAIN " + stats.stats_sql.PROCESSED.sql, {"text": "x", "reach": stats.MAX_SEARCHED_ROWS, "most": 15}
+            "EXPLAIN " + stats.stats_sql.PROCESSED.sql,
+            {"text": "x", "named": [], "reach": stats.MAX_SEARCHED_ROWS, "most": 15},
         )
         plan = "\n".join(line for (line,) in cursor.fetchall())
     assert "pgbus_archive_event" in plan

@@ -28,7 +28,7 @@ def parsed(text):
 def download(client, model="message", **query):
     response = client.get(reverse(f"admin:pgbus_{model}_changelist", query={**query, "export": "csv"}), follow=True)
     assert response["Content-Type"].startswith("text/csv")
-    return parsed(b"".join(response.streaming_content).decode())
+    return parsed(b"".join(response.streaming_content).decode("utf-8-sig"))
 
 
 def ids(lines):
@@ -113,7 +113,7 @@ def test_a_download_reads_one_batch_at_a_time_outside_a_transaction(server, admi
         assert connection.connection.info.transaction_status.name == "IDLE"
         DeadLetter.objects.filter(pk=dead[0]).delete()
         chunks += content
-    assert ids(parsed(b"".join(chunks).decode())) == dead[:0:-1]  # The deleted job had not been read yet.
+    assert ids(parsed(b"".join(chunks).decode("utf-8-sig"))) == dead[:0:-1]  # The deleted job had not been read yet.
 
 
 def test_a_failure_midway_ends_the_file_with_a_notice_and_is_raised(small_batches, monkeypatch):
@@ -128,3 +128,9 @@ def test_a_failure_midway_ends_the_file_with_a_notice_and_is_raised(small_batche
     assert export.INCOMPLETE in next(chunks)
     with pytest.raises(OperationalError):
         next(chunks)
+
+
+def test_only_the_download_starts_with_the_byte_order_mark_that_excel_needs(admin_client):
+    response = admin_client.get(reverse("admin:pgbus_message_changelist", query={"export": "csv"}))
+    assert b"".join(response.streaming_content).startswith(b'\xef\xbb\xbf"id",')
+    assert pgbus("jobs", "--csv").out.startswith('"id",')

@@ -115,7 +115,7 @@ def test_the_links_in_a_row_filter_the_combined_list(admin_client):
         {"until": "0001-01-01T00:00:00+23:00"},
         {"worker": "nobody"},
         {"state": "dead,x"},
-        {"q": "x" * 20_000},
+        {"q": "x" * 2_000},
         {"q": "x", "cursor": "x"},
     ],
 )

@@ -297,7 +297,7 @@ def test_purging_claims_reads_only_its_batch_and_not_the_messages_table(planner,
 @pytest.mark.parametrize("state", STATES)
 def test_listing_copies_does_not_read_all_parked_jobs(planner, state):
     planner.do(state, fill_claims)
-    given = {"events": [uuid.UUID(int=1)], "text": "", "reach": 100, "most": 50}
+    given = {"events": [uuid.UUID(int=1)], "text": "", "named": [], "reach": 100, "most": 50}
     for statement in (stats_sql.PENDING, stats_sql.COPIES):
         found = planner.do(explained, statement.sql, given, analyze=True)
         assert rows_read(found, "pgbus_blocked_executions") <= given["reach"]
@@ -309,7 +309,7 @@ def test_the_lists_of_events_read_a_bounded_number_of_jobs(planner, state):
     limits = {"reach": 100, "most": 20}
     searches = (stats_sql.PENDING, stats_sql.DEAD, stats_sql.PROCESSED)
     for statement, given in (
-        *((search, {"text": text}) for search in searches for text in ("", "no match")),
+        *((search, {"text": text, "named": ["mailer"]}) for search in searches for text in ("", "no match")),
         (stats_sql.RECENT, {"places": ["line", "delayed", "parked", "dead", "done"], "events": 10}),
         (stats_sql.COPIES, {"events": [uuid.UUID(int=number) for number in range(40)]}),
     ):

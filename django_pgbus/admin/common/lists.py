@@ -57,7 +57,11 @@ class BoundedChangeList(ChangeList):
 
     def get_results(self, request: HttpRequest) -> None:
         """Load one page of rows and attach their display data."""
-        super().get_results(request)
+        try:
+            super().get_results(request)
+        except IncorrectLookupParameters:  # The page does not exist. Django would drop the search and the filters.
+            self.page_num = BoundedPaginator(self.queryset, self.list_per_page).num_pages
+            super().get_results(request)
         assert isinstance(self.paginator, BoundedPaginator)
         # pgbus's templates read these three, as in "about 1,230,000 batches".
         self.shown = self.paginator.shown

@@ -16,7 +16,6 @@ from django_pgbus.reporting.inputs import parse_time
 
 FILTERS: Final = ("task", "queue", "exception", "since", "until")
 JOBS_PAGE_ONLY_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]
-MAX_FILTER_LENGTH: Final = 1_000
 
 
 def read_filters(query: QueryDict) -> dict[str, str]:
@@ -30,7 +29,7 @@ def unsupported_filters(query: QueryDict) -> dict[str, str]:
 
 
 def _values_of(names: Iterable[str], query: QueryDict) -> dict[str, str]:
-    values = {name: clean_parameter(query, name, MAX_FILTER_LENGTH) for name in names}
+    values = {name: clean_parameter(query, name) for name in names}
     return {name: value for name, value in values.items() if value}
 
 

@@ -11,6 +11,7 @@ A scan is *cut short* if it reaches its limit of time or steps before the page i
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from time import monotonic
@@ -57,6 +58,7 @@ class JobPage:
     """One page of jobs, and what the list says about it."""
 
     jobs: Sequence[ListedJob] = ()
+    number: int = 1  # Only the pages of an ordered list are numbered.
     filter: JobFilter | None = None  # None if no search has run
     search_error: str = ""
     total_matches: Count | None = None  # None if they were not counted
@@ -102,12 +104,17 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
     if ordered is None:
         return None
 
+    matches = count_matches(filter, COUNT_SECONDS, at_least=len(ordered.ids))
+    if offset and not ordered.ids:  # The page is past the end, so show the last one.
+        last_page = math.ceil(matches.number / PER_PAGE)
+        # If the count disagrees with the index, start over.
+        return ordered_page(search, filter, last_page if 0 < matches.number <= offset else 1)
+
     place = stats.STATES[filter.states[0]]  # An order covers only one table.
     jobs_by_id = {job.id: job for job in load_jobs(ordered.ids, [place])}
     # A job may have left the table since its id was read.
     jobs = [jobs_by_id[id] for id in ordered.ids[:PER_PAGE] if id in jobs_by_id]
-    matches = count_matches(filter, COUNT_SECONDS, at_least=len(ordered.ids))
-    page = JobPage(jobs=jobs, filter=filter, order_text=ordered.description, total_matches=matches)
+    page = JobPage(jobs=jobs, number=page_number, filter=filter, order_text=ordered.description, total_matches=matches)
 
     has_more_ids = len(ordered.ids) > PER_PAGE
     if has_more_ids and offset < last_offset:

@@ -186,7 +186,8 @@ def _group_lines(group: Document) -> Iterator[str]:
         what = f"{group['state']}: {group['task']}"
         latest = f"job {group['job']}"
     yield f"{group['count']:,} {what}"
-    yield f"  {error_line(group['exception'], group['message'])}"
+    label = "latest: " if group["count"] > 1 else ""  # The others may have different messages.
+    yield f"  {label}{error_line(group['exception'], group['message'])}"
     if group["location"]:
         yield f"  at {group['location']}"
     yield f"  first {timestamp(group['first_at'])}, last {timestamp(group['last_at'])}"

@@ -1,7 +1,7 @@
 """One job as operators see it, masked. Start with `JobView` in `view.py`."""
 
 from django_pgbus.reporting.job.chains import MAX_NEIGHBOURS
-from django_pgbus.reporting.job.events import published_event, publishers_ids
+from django_pgbus.reporting.job.events import originals_of, published_event, publishers_ids
 from django_pgbus.reporting.job.steps import PAGE_SIZE, STEP_GROUPS, JobSteps, ShownStep, StepFields
 from django_pgbus.reporting.job.view import UNKNOWN_PLACE, JobView, job_to_show, read_job
 
@@ -15,6 +15,7 @@ __all__ = [
     "ShownStep",
     "StepFields",
     "job_to_show",
+    "originals_of",
     "published_event",
     "publishers_ids",
     "read_job",

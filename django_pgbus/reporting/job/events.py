@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from django_pgbus.events.stats import Copy
-from django_pgbus.formats.document import external_id_in
+from django_pgbus.formats.document import external_id_in, rerun_in
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.reporting import job_sql
 from django_pgbus.reporting.masking import (
@@ -58,6 +58,12 @@ def publishers_ids(events: Iterable[Sequence[Copy]]) -> dict[UUID, str]:
         if event.external_id:
             external_ids[job.event_id] = event.external_id
     return external_ids
+
+
+def originals_of(copies: Sequence[Copy]) -> dict[int, int]:
+    """Return {id of a rerun: id of the job that it repeats} for these jobs. Those with very large payloads are left out."""
+    jobs = job_sql.PAYLOADS.rows(ids=[copy.id for copy in copies], max_bytes=MAX_PREVIEWED_BYTES)
+    return {job.id: rerun.original for job in jobs if job.payload and (rerun := rerun_in(job.payload))}
 
 
 def _shown_event(payload: str, copies: Sequence[Copy], codes: Codes) -> ShownEvent:
