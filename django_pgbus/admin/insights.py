@@ -37,7 +37,6 @@ from django_pgbus.reporting.job_status import Text
 
 MAX_TASKS: Final = 50
 MAX_QUEUES: Final = 50
-MAX_FILTER_LENGTH: Final = 500
 PERCENTILES: Final = (0.5, 0.95, 0.99)
 WINDOW_LABELS: Final[dict[Window, Text]] = {
     Window.HOUR: _("Last hour"),
@@ -68,8 +67,8 @@ class InsightFilters:
         return cls(
             window=Window(window) if window in set(Window) else Window.HOUR,
             order=order if order in stats.ORDERS else "run_seconds",
-            task=clean_parameter(request.GET, "task", MAX_FILTER_LENGTH),
-            queue=clean_parameter(request.GET, "queue", MAX_FILTER_LENGTH),
+            task=clean_parameter(request.GET, "task"),
+            queue=clean_parameter(request.GET, "queue"),
         )
 
     def url(self, **changes: Any) -> str:

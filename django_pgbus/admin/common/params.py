@@ -12,6 +12,6 @@ from django.http import QueryDict
 INVALID_CHARACTERS: Final = re.compile("[\x00\ud800-\udfff]")
 
 
-def clean_parameter(query: QueryDict, name: str, max_length: int | None = None) -> str:
+def clean_parameter(query: QueryDict, name: str) -> str:
     """Return a query parameter without the characters that PostgreSQL rejects, or "" if it is missing."""
-    return INVALID_CHARACTERS.sub("", query.get(name, ""))[:max_length].strip()
+    return INVALID_CHARACTERS.sub("", query.get(name, "")).strip()
