@@ -87,7 +87,7 @@ class Recipes(TestCase):
         self.assertEqual(Post.objects.count(), 4)
 
     def test_upload(self):
-        for content in (b"One\nTwo\n", b"\xff", b"Cancelled"):
+        for content in (b"\xef\xbb\xbfOne\r\n\r\nTwo\r\n", b"\xff", b"Cancelled"):
             request = RequestFactory().post("/", {"file": SimpleUploadedFile("titles.txt", content)})
             request.user = User(is_superuser=True)
             views.upload_titles(request)
@@ -95,7 +95,7 @@ class Recipes(TestCase):
         run_enqueued(raise_failures=False)
         self.assertEqual([upload.status for upload in Upload.objects.order_by("pk")], ["done", "failed", "failed"])
         self.assertEqual(get_progress(Upload.objects.first().job).percent, 100)
-        self.assertEqual(Post.objects.count(), 2)
+        self.assertCountEqual([post.title for post in Post.objects.all()], ["One", "Two"])
 
     def test_backfill(self):
         Post.objects.bulk_create([Post(title="New Post"), Post(title="Old Post", slug="kept")])
