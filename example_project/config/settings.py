@@ -70,7 +70,10 @@ DATABASES["default"].setdefault("CONN_MAX_AGE", env.int("CONN_MAX_AGE", default=
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
-PGBUS = {"VISIBILITY_TIMEOUT": 10}  # If a worker stops responding, its jobs are requeued after ten seconds.
+PGBUS = {
+    "VISIBILITY_TIMEOUT": 10,  # If a worker stops responding, its jobs are requeued after ten seconds.
+    "SCHEDULABLE_TASKS": ["shop.schedules.mail_daily_sales"],
+}
 # A job's page shows what the job has logged, as far as these levels let it through.
 LOGGING = {"version": 1, "disable_existing_loggers": False, "loggers": {"shop": {"level": "INFO"}}}
 

@@ -30,7 +30,7 @@ from shop.orders import as_row
 from shop.table import Summary, describe_dead_letter
 from shop.tasks import MAX_GATEWAY_CALLS
 
-ROW_TASKS = (f"{PATH}import_order", f"{PATH}write_order")
+ROW_TASK = f"{PATH}import_order"
 
 
 @dataclass(slots=True)
@@ -76,7 +76,7 @@ def close(
         "worker processes killed", killed, "Everything below held despite kill -9." if killed else ""
     )
     dead = list(DeadLetter.objects.filter(task__startswith=PATH).order_by("id"))
-    _add_rows(summary, path, imported, [letter for letter in dead if letter.task in ROW_TASKS])
+    _add_rows(summary, path, imported, [letter for letter in dead if letter.task == ROW_TASK])
     _add_batch(summary, imported, dead)
     if again is not None:
         _add_second_import(summary, again)
@@ -84,7 +84,7 @@ def close(
     cancelled = _add_cancellations(summary, gateway)
     uncharged |= cancelled - {json.loads(text)["order"] for text in _results("charge_customer")}
     _add_customers(summary, uncharged)
-    stuck = cancelled | {_order_of(letter) for letter in dead if letter.task not in ROW_TASKS}
+    stuck = cancelled | {_order_of(letter) for letter in dead if letter.task != ROW_TASK}
     _add_payments(summary, gateway, stuck)
     _add_receipts(summary, stuck)
     summary.reasons = [describe_dead_letter(letter) for letter in dead]
@@ -100,10 +100,10 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
     """Add the outcomes of the order file's rows to the summary, and report any that differ from the expected."""
     asked = expected(path)
     orders = {order.order_id: as_row(order) for order in Order.objects.iterator()}
-    results = [json.loads(text) for text in _results("write_order")]
+    results = [json.loads(text) for text in _results("import_order")]
     written = Counter(result["order"] for result in results if result["written"])
     again = len(results) - written.total()
-    waiting = sum(count for task, count in open_jobs().items() if task in ROW_TASKS)
+    waiting = open_jobs().get(ROW_TASK, 0)
     lost = imported.enqueued - len(orders) - again - len(dead) - waiting
 
     summary.add("rows in the file", imported.read)

@@ -41,7 +41,8 @@ def upload(request: HttpRequest) -> HttpResponse:
     if imported.duplicates or imported.refused:  # These rows have no job, so the batch does not count them.
         request.session[f"skipped-{imported.batch}"] = {
             "duplicates": len(imported.duplicates),
-            "refused": imported.refused,
+            "refused": len(imported.refused),
+            "reasons": imported.refused[: reports.MAX_LISTED_ROWS],
         }
     return redirect("import", imported.batch)
 
@@ -53,9 +54,13 @@ def upload(request: HttpRequest) -> HttpResponse:
 def detail(request: HttpRequest, pk: int) -> HttpResponse:
     """Show the import's progress, its invalid rows and the shop's latest orders."""
     batch = own_import(request, pk)
+    counts = batch.progress()
+    invalid = reports.invalid_rows(pk).count()
     context = {
         "batch": batch,
-        "progress": batch.progress(),
+        "progress": counts,
+        "invalid": invalid,
+        "interrupted": counts.failed - invalid,
         "errors": reports.row_errors(pk),
         "skipped": request.session.get(f"skipped-{pk}"),
         "position": live.position(ledger),  # Read this before the orders, so that none is missed in between.

@@ -2,15 +2,17 @@
 Import an order file as one batch, with one job per row.
 
 The batch's `with` block is a transaction, so a file is enqueued completely or not at all. A concurrent import of the
-same orders waits for that transaction. A report is emailed when every row has been validated or has failed.
+same orders waits for that transaction. A report is emailed when every row has been saved or has failed.
 
 pgbus rejects characters that PostgreSQL cannot store, such as a NUL byte. The importer escapes them (`\\x00`) and
 enqueues the row again, so that it becomes a readable dead letter. A row that still cannot be enqueued is counted as
-refused. `import_order` is unique per order, so a row whose order is already enqueued is counted as a duplicate.
+refused, as is one that repeats an order number with other values. `import_order` is unique, so a row that is already
+enqueued with the same values is counted as a duplicate.
 """
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import re
 from collections.abc import Callable, Iterable, Iterator
@@ -58,18 +60,32 @@ def import_file(
     name = _escape(name or path.name)
     properties = {"file": name, "owner": owner}
     with Batch(TITLE + name, properties=properties, on_finish=mail_report, on_failure=mail_broken_rows) as batch:
-        for lines in _chunks(rows.read(path), chunk):
+        imported.batch = batch.id
+        for lines in _chunks(_without_contradictions(rows.read(path), imported), chunk):
             _send(lines, imported)
             if on_chunk:
                 on_chunk(imported)
-    imported.batch = batch.id or 0
     return imported
 
 
+def _without_contradictions(lines: Iterable[Line], imported: Imported) -> Iterator[Line]:
+    """Refuse a row that repeats an order number with other values. As jobs, either of the two could be saved first."""
+    first_rows: dict[int, tuple[int, rows.OrderRow]] = {}
+    for number, row in lines:
+        imported.read += 1
+        with contextlib.suppress(rows.BrokenRowError):  # An invalid row's job reports the error.
+            order = rows.validate(row)
+            first_line, first_order = first_rows.setdefault(order.order_id, (number, order))
+            if order != first_order:
+                imported.refused.append((number, f"order {order.order_id} has other values in line {first_line}"))
+                continue
+        yield number, row
+
+
 def _send(lines: list[Line], imported: Imported) -> None:
-    imported.read += len(lines)
     try:
-        results = enqueue_many(import_order, [_arguments(*line) for line in lines])
+        calls = [([row], {"line": number, "batch": imported.batch}) for number, row in lines]
+        results = enqueue_many(import_order, calls)
     except InvalidPayload:  # Nothing was enqueued. Retry row by row to find the invalid one.
         for number, row in lines:
             _send_one(number, row, imported)
@@ -82,9 +98,9 @@ def _send(lines: list[Line], imported: Imported) -> None:
 def _send_one(number: int, row: dict[str, Any], imported: Imported) -> None:
     try:
         try:
-            import_order.enqueue(row, line=number)
+            import_order.enqueue(row, line=number, batch=imported.batch)
         except InvalidPayload:
-            import_order.enqueue(escape_row(row), line=number)
+            import_order.enqueue(escape_row(row), line=number, batch=imported.batch)
             imported.escaped.append(number)
     except InvalidPayload as error:
         imported.refused.append((number, str(error)))
@@ -104,10 +120,6 @@ def escape_row(row: dict[str, Any]) -> dict[str, Any]:
 
 def _escape(text: str) -> str:
     return _NOT_STORABLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
-
-
-def _arguments(number: int, row: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    return (row,), {"line": number}
 
 
 def _chunks(lines: Iterable[Line], size: int) -> Iterator[list[Line]]:

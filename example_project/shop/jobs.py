@@ -15,8 +15,7 @@ TITLE = "Import of "  # The description of an import's batch starts with this.
 
 # The steps (jobs, event handlers and stream consumers) that each task can trigger when it succeeds.
 NEXT = {
-    "tasks.import_order": ("tasks.write_order",),
-    "tasks.write_order": (
+    "tasks.import_order": (
         "tasks.fulfil_order",
         "handlers.take_from_stock",
         "handlers.count_sales",

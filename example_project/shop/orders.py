@@ -27,7 +27,7 @@ def write(row: OrderRow) -> int:
     therefore holds no customer lock that the other needs, so the two cannot deadlock.
     """
     Customer.objects.bulk_create([Customer(customer_id=row.customer_id)], ignore_conflicts=True)
-    _, is_new = Order.objects.get_or_create(
+    order, is_new = Order.objects.get_or_create(
         order_id=row.order_id,
         defaults={
             "customer_id": row.customer_id,
@@ -43,15 +43,9 @@ def write(row: OrderRow) -> int:
         return customer.values_list(
             "orders_placed", flat=True
         ).get()  # The update locked the row, so this count is exact.
-    check_unchanged(row)
-    return 0
-
-
-def check_unchanged(row: OrderRow) -> None:
-    """Raise BrokenRowError if an order with this number exists with different values."""
-    order = Order.objects.filter(pk=row.order_id).first()
-    if order is not None and as_row(order) != row:
+    if as_row(order) != row:
         raise BrokenRowError(f"order {row.order_id} is already written with other values")
+    return 0
 
 
 def as_row(order: Order) -> OrderRow:

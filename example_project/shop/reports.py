@@ -11,40 +11,49 @@ import json
 from typing import Any, Final
 
 from django.core.mail import EmailMessage
+from django.db.models import JSONField, QuerySet
+from django.db.models.functions import Cast
 
 from django_pgbus import Batch
 from django_pgbus.models import Archived, DeadLetter
 from shop.jobs import PATH, last_error
 
 TO: Final = "office@shop.example.com"
+INVALID: Final = "shop.rows.BrokenRowError"
 MAX_LISTED_ROWS: Final = 100  # The most rows that one email or page lists.
 
 
 def report(batch: dict[str, Any]) -> EmailMessage:
     """Build the report email for an import. `batch` is the argument that batch callbacks receive."""
-    title, total, orders, broken = (batch[name] for name in ("description", "total", "succeeded", "failed"))
+    title, total, orders, failed = (batch[name] for name in ("description", "total", "succeeded", "failed"))
     return EmailMessage(
         subject=f"{title}: {orders:,} of {total:,} rows are orders" if total else f"{title}: nothing new",
-        body=f"Rows enqueued: {total:,}\nOrders: {orders:,}\nBroken: {broken:,}\n",
+        body=f"Rows enqueued: {total:,}\nOrders: {orders:,}\nNot imported: {failed:,}\n",
         to=[TO],
         headers={"Message-ID": f"<import-{batch['id']}@shop.example.com>"},
     )
 
 
 def broken_rows(batch: dict[str, Any]) -> EmailMessage:
-    """Build the email that lists the failed rows. They are dead letters, which you can retry in the admin."""
+    """Build the email that lists the invalid rows. They are dead letters, which you can retry in the admin."""
     return EmailMessage(
-        subject=f"{batch['description']}: {batch['failed']:,} rows are broken",
+        subject=f"{batch['description']}: {batch['failed']:,} rows were not imported",
         body="".join(f"{error}\n" for error in row_errors(batch["id"])),
         to=[TO],
         headers={"Message-ID": f"<broken-rows-{batch['id']}@shop.example.com>"},
     )
 
 
+def invalid_rows(batch_id: int) -> QuerySet[DeadLetter]:
+    """Return the dead letters of an import's invalid rows, including those that failed again after a retry."""
+    letters = DeadLetter.objects.filter(task=f"{PATH}import_order", errors__contains=[{"exception": INVALID}])
+    letters = letters.alias(call=Cast("payload", JSONField()))
+    return letters.filter(call__kwargs__batch=batch_id).order_by("id")
+
+
 def row_errors(batch_id: int) -> list[str]:
-    """Return the errors of an import's first failed rows."""
-    letters = DeadLetter.objects.filter(batch_id=batch_id).order_by("id")[:MAX_LISTED_ROWS]
-    return [last_error(letter).removeprefix("shop.rows.BrokenRowError: ") for letter in letters]
+    """Return the errors of an import's first invalid rows."""
+    return [last_error(letter).removeprefix(f"{INVALID}: ") for letter in invalid_rows(batch_id)[:MAX_LISTED_ROWS]]
 
 
 def send(letter: EmailMessage) -> str:

@@ -2,26 +2,50 @@
 
 from __future__ import annotations
 
-import csv
+import contextlib
 import hashlib
 import json
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
-from functools import partial
 from pathlib import Path
 from typing import Any
 
-from shop import spellings
-from shop.spreadsheet import EXTRA, OVERSIZED, read_table
+from django.core.exceptions import ValidationError
 
-COLUMNS = ("order_id", "customer_id", "placed_on", "quantity", "amount")
+from shop import cells
+from shop.spreadsheet import EXTRA, read_table
 
-_WHOLE = re.compile(r"-?[0-9]{1,9}", re.ASCII)
-_MONEY = re.compile(r"-?[0-9]{1,8}(\.[0-9]{1,2})?", re.ASCII)
-_DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
+WHOLE_NUMBER = cells.WholeNumberField(
+    min_value=1,
+    max_value=999_999_999,
+    error_messages={
+        "invalid": "is not a whole number",
+        "min_value": "is less than 1",
+        "max_value": "has over nine digits",
+    },
+)
+AMOUNT = cells.AmountField(
+    min_value=0,
+    max_value=Decimal("99999999.99"),
+    decimal_places=2,
+    error_messages={
+        "required": "has no number",
+        "invalid": "is not an amount of money. Write it like 1234.56.",
+        "min_value": "is negative",
+        "max_value": "is more than %(limit_value)s",
+        "max_decimal_places": "has more than two decimals",
+    },
+)
+FIELDS = {
+    "order_id": WHOLE_NUMBER,
+    "customer_id": WHOLE_NUMBER,
+    "placed_on": cells.DayField(),
+    "quantity": WHOLE_NUMBER,
+    "amount": AMOUNT,
+}
+COLUMNS = tuple(FIELDS)
 
 
 class BrokenRowError(ValueError):
@@ -45,40 +69,40 @@ class OrderRow:
             "customer_id": self.customer_id,
             "placed_on": self.placed_on.isoformat(),
             "quantity": self.quantity,
-            "amount": str(self.amount),
+            "amount": f"{self.amount:.2f}",
         }
 
 
 def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
-    """Yield (line number, row) for each row, with numbers and dates normalized. May raise HeaderError."""
-    day_first = spellings.is_day_first(row.get("placed_on", "") for _, row in read_table(path, COLUMNS))
-    converters: dict[str, Callable[[str], str]] = {
-        "order_id": spellings.whole_number,
-        "customer_id": spellings.whole_number,
-        "placed_on": partial(spellings.day, day_first=day_first),
-        "quantity": spellings.whole_number,
-        "amount": spellings.amount,
-    }
-    for number, row in read_table(path, COLUMNS):
-        yield number, {name: converters[name](value) if name in COLUMNS else value for name, value in row.items()}
+    """
+    Yield (line number, row) for each row. May raise UnreadableFileError.
+
+    A job sees only its own row, so a date is rewritten as YYYY-MM-DD if the whole file settles its meaning.
+    """
+    styles = set(cells.DATE_STYLES)
+    for _, row in read_table(path, COLUMNS):
+        if readings := cells.date_readings(row.get("placed_on", "")):
+            styles &= readings.keys()
+    for line, row in read_table(path, COLUMNS):
+        days = {day for style, day in cells.date_readings(row.get("placed_on", "")).items() if style in styles}
+        if len(days) == 1:
+            row["placed_on"] = days.pop().isoformat()
+        yield line, row
 
 
 def validate(row: dict[str, Any]) -> OrderRow:
     """Convert the row to an `OrderRow`, or raise BrokenRowError for the first invalid field."""
-    if OVERSIZED in row:
-        raise BrokenRowError(f"has a field of more than {csv.field_size_limit():,} characters")
-    for name in COLUMNS:
-        if not isinstance(row.get(name), str):
-            raise BrokenRowError(f"{name} is missing")
     if row.get(EXTRA):
         raise BrokenRowError(f"has fields beyond its {len(COLUMNS)} columns: {row[EXTRA]!r:.200}")
-    return OrderRow(
-        order_id=_whole("order_id", row["order_id"]),
-        customer_id=_whole("customer_id", row["customer_id"]),
-        placed_on=_day("placed_on", row["placed_on"]),
-        quantity=_whole("quantity", row["quantity"]),
-        amount=_money("amount", row["amount"]),
-    )
+    values = {}
+    for name, field in FIELDS.items():
+        if not row.get(name):
+            raise BrokenRowError(f"{name} is missing")
+        try:
+            values[name] = field.clean(str(row[name]))
+        except ValidationError as error:
+            raise BrokenRowError(f"{name} {row[name]!r:.80} {error.messages[0]}") from None
+    return OrderRow(**values)
 
 
 def from_json(data: dict[str, Any]) -> OrderRow:
@@ -87,43 +111,7 @@ def from_json(data: dict[str, Any]) -> OrderRow:
 
 
 def identity(row: dict[str, Any]) -> str:
-    """
-    Return the row's uniqueness key: its order number if it is valid, otherwise a hash of its contents.
-
-    This way an invalid row never blocks a valid row that has the same order number.
-    """
-    try:
-        return f"order-{validate(row).order_id}"
-    except BrokenRowError:
-        text = json.dumps(row, sort_keys=True)
-        return f"row-{hashlib.sha256(text.encode(errors='surrogateescape')).hexdigest()}"
-
-
-def _whole(name: str, text: str) -> int:
-    if not _WHOLE.fullmatch(text):
-        raise BrokenRowError(f"{name} {text!r:.80} is not a whole number of up to nine digits")
-    if int(text) < 1:
-        raise BrokenRowError(f"{name} {text} is {'negative' if int(text) < 0 else 'zero'}")
-    return int(text)
-
-
-def _money(name: str, text: str) -> Decimal:
-    if not _MONEY.fullmatch(text):
-        raise BrokenRowError(f"{name} {text!r:.80} is not an amount of money")
-    if text.startswith("-"):
-        raise BrokenRowError(f"{name} {text} is negative")
-    return Decimal(text)
-
-
-def _day(name: str, text: str) -> date:
-    if len(readings := spellings.possible_dates(text)) > 1:
-        raise BrokenRowError(
-            f"{name} {text!r:.80} is ambiguous: it can be {readings[0]} or {readings[1]}, and the other dates in the file "
-            "do not show whether the day comes first. Write it as YYYY-MM-DD."
-        )
-    try:
-        if not _DAY.fullmatch(text):
-            raise ValueError(text)
-        return date.fromisoformat(text)
-    except ValueError:
-        raise BrokenRowError(f"{name} {text!r:.80} is not a date") from None
+    """Return the row's uniqueness key. Only a row with the same values has the same key, however they are spelled."""
+    with contextlib.suppress(BrokenRowError):
+        row = validate(row).as_json()
+    return hashlib.sha256(json.dumps(row, sort_keys=True).encode()).hexdigest()

@@ -1,10 +1,10 @@
 """
 The shop's tasks, which take an order from a row in a file to its receipt.
 
-    import_order -> write_order -> fulfil_order
+    import_order -> fulfil_order
 
-The first two are `transactional`: their writes, the next job and their own completion commit together, so each takes
-effect exactly once. `fulfil_order` is a workflow: after a crash or a retry, it continues after its last finished step.
+`import_order` is `transactional`: its writes, the next job and its own completion commit together, so it takes effect
+exactly once. `fulfil_order` is a workflow: after a crash or a retry, it continues after its last finished step.
 The gateway and the mail server are outside the database, so calls to them use the order number as an idempotency key.
 
 The transactions that save an order or a payment also publish an event (`events.py`). Each saved order is appended to
@@ -44,25 +44,23 @@ def short_backoff(error: BaseException, result: Any) -> float:
     return float(min(0.2 * 2**result.attempts, 5.0))
 
 
-@ensures_uniqueness(key=lambda row, line=None: f"import-{rows.identity(row)}")
+@ensures_uniqueness(key=lambda row, line=None, batch=None: f"import-{rows.identity(row)}")
 @task(queue_name="imports", transactional=True, backoff=backoff_unless_invalid)
-def import_order(row: dict[str, Any], line: int | None = None) -> dict[str, Any]:
-    """Validate one row of the file and enqueue `write_order` for it."""
-    logger.info("Validating the row %r.", row)
+def import_order(row: dict[str, Any], line: int | None = None, batch: int | None = None) -> dict[str, Any]:
+    """
+    Validate one row of the file and save its order.
+
+    A retried job leaves its batch, so `reports.py` finds an import's invalid rows by the argument `batch`.
+    """
+    logger.info("Importing the row %r.", row)
     try:
-        order = rows.validate(row)
-        logger.info("Checking that order %s was not imported with other values.", order.order_id)
-        orders.check_unchanged(order)  # `write_order` checks this too, but its failures are not counted in the batch.
+        return write_order(rows.validate(row))
     except rows.BrokenRowError as error:
         raise rows.BrokenRowError(f"line {line}: {error}" if line else str(error)) from None
-    write_order.enqueue(order.as_json())
-    return {"order": order.order_id}
 
 
-@task(queue_name="orders", transactional=True, backoff=backoff_unless_invalid)
-def write_order(row: dict[str, Any]) -> dict[str, Any]:
+def write_order(order: rows.OrderRow) -> dict[str, Any]:
     """Save the order. If it is new, publish an event, enqueue its workflow and append it to the ledger."""
-    order = rows.from_json(row)
     written = orders.write(order)
     if written:
         events.order_created(order, nth_of_customer=written)

@@ -2,7 +2,7 @@
 The warehouse, which has its own database. It is used only with the settings in `config/two_databases.py`.
 
     shop database                    warehouse database
-    write_order   ->  NATS  ->       pack_order
+    import_order  ->  NATS  ->       pack_order
     shop-ledger   ->  NATS  ->       shop-ledger  ->  totals
 
 The warehouse cannot read the shop's tables, so the job's arguments contain everything that it needs.

@@ -31,4 +31,4 @@ def import_until_the_invalid_row(page: Any, text: str) -> None:
     page.get_by_role("button", name="Import").click()
     page.wait_for_url("**/imports/*/")
     with pytest.raises(BrokenRowError):
-        run_jobs("orders", "imports")
+        run_jobs("imports")

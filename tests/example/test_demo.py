@@ -99,8 +99,8 @@ class ClosingTable(TestCase):
         consume_stream(streams.ledger)
         self.gateway.charge(17, 2973)
         ReceiptFactory(order=order, sent_to="x@example.com")
-        self.ended("write_order", '{"order": 17, "written": true}')
-        self.ended("write_order", '{"order": 17, "written": false}')
+        self.ended("import_order", '{"order": 17, "written": true}')
+        self.ended("import_order", '{"order": 17, "written": false}')
         DeadLetterFactory(
             task="shop.tasks.import_order",
             queue="imports",
@@ -116,7 +116,7 @@ class ClosingTable(TestCase):
     def ended(self, task: str, result: str) -> None:
         ArchivedFactory(
             task=f"shop.tasks.{task}",
-            queue="orders",
+            queue="imports",
             payload="{}",
             outcome=Archived.Outcome.SUCCEEDED,
             result=result,
@@ -153,7 +153,7 @@ class ClosingTable(TestCase):
         assert "rows lost: 1" in self.problems()
 
     def test_an_order_written_by_two_runs_is_detected(self) -> None:
-        self.ended("write_order", '{"order": 17, "written": true}')
+        self.ended("import_order", '{"order": 17, "written": true}')
         assert "runs that wrote each order" in self.problems()
 
     def test_an_order_that_differs_from_the_file_is_detected(self) -> None:
@@ -340,8 +340,8 @@ class ClosingTable(TestCase):
         assert jobs.remaining_steps() == 2
 
     def test_each_step_knows_what_comes_after_it(self) -> None:
-        steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "write_order", "fulfil_order")]
-        assert steps == [9, 8, 2]
+        steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "fulfil_order")]
+        assert steps == [8, 2]
         assert jobs.steps(f"{jobs.HANDLERS}audit") == jobs.steps(f"{jobs.PATH}call_gateway") == 1
 
 

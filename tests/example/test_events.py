@@ -62,26 +62,26 @@ class Telling(TestCase):
 
     def test_a_new_order_is_published_once_with_its_source(self) -> None:
         for _ in range(2):
-            tasks.write_order.call(row().as_json())
+            tasks.write_order(row())
         (event,) = assert_published(events.CREATED, {**row().as_json(), "nth_of_customer": 1}, count=1)
         assert rows.from_json(event.payload) == row()
         assert len(enqueued_copies()) == 4
 
     def test_an_order_event_gives_its_number_among_the_customers_orders(self) -> None:
         for number, customer in (("17", "3"), ("18", "3"), ("19", "4")):
-            tasks.write_order.call(row(order_id=number, customer_id=customer).as_json())
+            tasks.write_order(row(order_id=number, customer_id=customer))
         told = {event.payload["order_id"]: event.payload["nth_of_customer"] for event in published()}
         assert told == {17: 1, 18: 2, 19: 1}
 
     def test_an_order_that_is_not_written_is_not_published(self) -> None:
         orders.write(row())
         with pytest.raises(rows.BrokenRowError):
-            tasks.write_order.call(row(quantity="3").as_json())
+            tasks.write_order(row(quantity="3"))
         assert_not_published("orders.#")
 
     def test_a_rolled_back_order_is_not_published(self) -> None:
         with transaction.atomic():
-            tasks.write_order.call(row().as_json())
+            tasks.write_order(row())
             transaction.set_rollback(True)
         assert_not_published("orders.#")
 
@@ -209,14 +209,14 @@ class Ledger(TestCase):
     def test_a_new_order_is_entered_once_by_the_transaction_that_writes_it(self) -> None:
         begin = streams.ledger.head()
         for _ in range(2):
-            tasks.write_order.call(row().as_json())
+            tasks.write_order(row())
         (entry,) = streams.ledger.read(begin)
         assert entry.payload == {"order_id": 17, "day": "1997-01-18", "amount": "29.73"}
 
     def test_what_is_rolled_back_is_not_entered(self) -> None:
         begin = streams.ledger.head()
         with transaction.atomic():
-            tasks.write_order.call(row().as_json())
+            tasks.write_order(row())
             transaction.set_rollback(True)
         assert streams.ledger.read(begin) == []
 

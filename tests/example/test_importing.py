@@ -57,20 +57,23 @@ class Validation(SimpleTestCase):
     def test_each_fault_is_named(self) -> None:
         for column, text, reason in [
             ("placed_on", "1997-02-30", "not a date"),
-            ("placed_on", "18/01/1997", "not a date"),
+            ("placed_on", "18/13/1997", "not a date"),
             ("placed_on", "19970118", "not a date"),
-            ("quantity", "-3", "quantity -3 is negative"),
-            ("quantity", "0", "quantity 0 is zero"),
+            ("quantity", "-3", "quantity '-3' is less than 1"),
+            ("quantity", "0", "quantity '0' is less than 1"),
             ("quantity", "two", "not a whole number"),
-            ("quantity", "1_000", "not a whole number"),
-            ("quantity", "\u0662", "not a whole number"),
-            ("quantity", "", "not a whole number"),
-            ("amount", "-5.00", "amount -5.00 is negative"),
+            ("quantity", "1,000", "ambiguous"),
+            ("quantity", "2.5", "not a whole number"),
+            ("quantity", "", "quantity is missing"),
+            ("amount", "-5.00", "amount '-5.00' is negative"),
             ("amount", "NaN", "not an amount"),
-            ("amount", "1e3", "not an amount"),
-            ("amount", "1.999", "not an amount"),
+            ("amount", "1e30", "more than 99999999.99"),
+            ("amount", "1.999", "ambiguous"),
+            ("amount", "0.999", "two decimals"),
+            ("amount", "-$5", "negative"),
+            ("amount", "$", "no number"),
             ("customer_id", "5\\x00", "not a whole number"),
-            ("order_id", "99999999999", "not a whole number"),
+            ("order_id", "99999999999", "nine digits"),
         ]:
             with self.subTest(column=column, text=text), pytest.raises(rows.BrokenRowError, match=reason):
                 row(**{column: text})
@@ -91,26 +94,23 @@ class Reading(SimpleTestCase):
         found = self.read("\ufeffamount,quantity,placed_on,customer_id,order_id\r\n29.73,2,1997-01-18,3,17\r\n\r\n")
         assert found == [(2, GOOD)]
 
-    def test_a_stray_quote_breaks_its_own_row_only(self) -> None:
-        found = self.read(HEADER + '16,"3,1997-01-18,2,29.73\n17,3,1997-01-18,2,29.73\n')
-        assert [line for line, _ in found] == [2, 3]
-        assert found[1][1] == GOOD
+    def test_a_stray_quote_refuses_the_file_and_names_its_line(self) -> None:
+        with pytest.raises(spreadsheet.UnreadableFileError, match="line 3"):
+            self.read(HEADER + '15,3,1997-01-18,2,29.73\n16,"3,1997-01-18,2,29.73\n17,3,1997-01-18,2,29.73\n')
 
-    def test_a_field_beyond_the_csv_limit_is_a_broken_row(self) -> None:
-        ((_, found),) = self.read(HEADER + "9" * 200_000 + "\n")
-        with pytest.raises(rows.BrokenRowError):
-            rows.validate(found)
+    def test_a_row_inside_a_quoted_cell_is_no_order(self) -> None:
+        good = ",".join(GOOD.values())
+        found = self.read(f'{HEADER.strip()},"long\nremark"\n{good},"Was:\n16,3,1997-01-18,2,5\n"\n{good},\n')
+        assert found == [(3, GOOD), (6, GOOD)]
 
-    def test_the_error_for_an_oversized_field_gives_the_limit(self) -> None:
-        found = self.read(HEADER + f"16,3,1997-01-18,2,{'9' * 200_000}\n17,3,1997-01-18,2,29.73\n")
-        with pytest.raises(rows.BrokenRowError, match=f"{csv.field_size_limit():,}"):
-            rows.validate(found[0][1])
-        assert found[1] == (3, GOOD)
+    def test_the_error_for_an_oversized_field_gives_the_line_and_the_limit(self) -> None:
+        with pytest.raises(spreadsheet.UnreadableFileError, match=f"line 2.*{csv.field_size_limit()}"):
+            self.read(HEADER + f"16,3,1997-01-18,2,{'9' * 200_000}\n")
 
     def test_other_columns_are_refused(self) -> None:
-        with pytest.raises(spreadsheet.HeaderError, match="order_id"):
+        with pytest.raises(spreadsheet.UnreadableFileError, match="order_id"):
             self.read("id,name\n1,x\n")
-        with pytest.raises(spreadsheet.HeaderError):
+        with pytest.raises(spreadsheet.UnreadableFileError):
             self.read("")
 
 
@@ -132,10 +132,9 @@ class Importer(TestCase):
             HEADER.encode()
             + b"1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,29.73\n3,\xff,1997-01-18,2,29.73\n4,3,1997-01-18,2,29.73\n"
         )
-        assert (imported.read, imported.enqueued, imported.escaped, imported.refused) == (4, 4, [3, 4], [])
+        assert (imported.read, imported.enqueued, imported.escaped, imported.refused) == (4, 4, [3], [])
         payloads = [job.payload for job in enqueued("import_order")]
         assert "3\\\\x00" in payloads[1]
-        assert "\\\\udcff" in payloads[2]
 
     @override_settings(PGBUS={"MAX_PAYLOAD_BYTES": 1000})
     def test_a_row_that_cannot_be_enqueued_is_refused_with_its_reason(self) -> None:
@@ -160,16 +159,23 @@ class Importer(TestCase):
         assert (first.enqueued, first.duplicates) == (2, [4])
         assert (second.enqueued, second.duplicates) == (0, [2, 3, 4])
         assert len(enqueued("import_order")) == 2
-        run_enqueued(queues=["imports", "orders"], raise_failures=False)
+        run_enqueued(queues=["imports"], raise_failures=False)
         third = self.load(text)  # done, so it goes through once more, and changes nothing
         assert (third.enqueued, third.duplicates) == (2, [4])
-        run_enqueued(queues=["imports", "orders"], raise_failures=False)
+        run_enqueued(queues=["imports"], raise_failures=False)
         assert Order.objects.count() == 1
         assert Customer.objects.get().orders_placed == 1
 
     def test_a_broken_row_does_not_block_a_good_one_with_the_same_number(self) -> None:
         imported = self.load(HEADER + "1,3,1997-02-30,2,29.73\n1,3,1997-01-18,2,29.73\n")
         assert (imported.enqueued, imported.duplicates) == (2, [])
+
+    def test_another_file_with_other_values_is_no_duplicate(self) -> None:
+        self.load(HEADER + "1,3,1997-01-18,2,5\n")
+        assert self.load(HEADER + "1,3,18.01.1997,2,$5.00\n").duplicates == [2]
+        other = self.load(HEADER + "1,3,1997-01-18,2,6\n")
+        run_enqueued(queues=["imports"], raise_failures=False)
+        assert reports.row_errors(other.batch) == ["line 2: order 1 is already written with other values"]
 
     def test_duplicates_are_detected_beside_an_unstorable_row(self) -> None:
         imported = self.load(
@@ -215,12 +221,12 @@ class Reports(TestCase):
         batch = Batch.get(imported.batch)
         assert reports.sent_subject(batch) is None
         run_enqueued(queues=["mail"])
-        report, broken = sorted(mail.outbox, key=lambda letter: "broken" in letter.subject)
+        report, broken = sorted(mail.outbox, key=lambda letter: "not imported" in letter.subject)
         assert report.subject == reports.sent_subject(batch) == "Import of orders.csv: 1 of 3 rows are orders"
         assert report.message()["Message-ID"] == f"<import-{imported.batch}@shop.example.com>"
-        assert broken.subject == "Import of orders.csv: 2 rows are broken"
+        assert broken.subject == "Import of orders.csv: 2 rows were not imported"
         assert "line 3: placed_on '1997-02-30' is not a date" in broken.body
-        assert "line 4: quantity -2 is negative" in broken.body
+        assert "line 4: quantity '-2' is less than 1" in broken.body
 
     def test_no_list_of_broken_rows_where_there_are_none(self) -> None:
         self.load(HEADER + "1,3,1997-01-18,2,29.73\n")
@@ -230,7 +236,7 @@ class Reports(TestCase):
     def test_nothing_is_reported_before_the_last_row_has_ended(self) -> None:
         with order_file(self.TEXT) as path:
             imported = importing.import_file(path)
-        run_enqueued(queues=["mail", "orders"])
+        run_enqueued(queues=["mail"])
         assert not enqueued("mail_report")
         assert reports.sent_subject(Batch.get(imported.batch)) is None
         assert jobs.remaining_steps() == 3 * jobs.steps("shop.tasks.import_order") + 1

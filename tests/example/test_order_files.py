@@ -33,14 +33,27 @@ def read(tmp_path):
         f"{HEADER}17,3,6/17/2024,2,1.2345E+03",
         f"{HEADER}17,3,2024/06/17,2,1234.50",
         f"{HEADER}17,3,17 Jun 2024,2,1234.50",
+        f"\ufeff{HEADER}17,3,17-Jun-24,2,$1234.50",
+        f'{HEADER}17,3,"June 17, 2024",2," £1,234.50 "',
+        f'{HEADER}17,3,17.06.24,2,"1\xa0234,50\xa0€"',
+        f"{HEADER}17,3,6/17/24 0:00,2,1234.5000",
+        f"{HEADER}17,3,17/06/24,2,1.234500E+03",
+        f"{HEADER}17,3,6/17/2024 12:00:00 AM,2,1'234.50",
+        f"{HEADER}17,3,2024-06-17 00:00:00,2,1234.50",
+        f"{HEADER}17,3,2024-06-17T00:00:00.000Z,2,1234.50",
     ],
 )
 def test_ordinary_spellings_give_the_same_order(read, text):
     assert read(text) == [ORDER]
 
 
-def test_a_utf16_file_is_read(read):
-    assert read(f"{HEADER}17,3,2024-06-17,2,1234.50", "utf-16") == [ORDER]
+def test_another_encoding_does_no_harm_in_a_column_that_is_ignored(read):
+    assert read(f"name,{HEADER}Zoë,17,3,2024-06-17,2,1234.50", "cp1252") == [ORDER]
+
+
+def test_a_utf16_file_is_refused_with_the_remedy(read):
+    with pytest.raises(spreadsheet.UnreadableFileError, match="UTF-8"):
+        read(f"{HEADER}17,3,2024-06-17,2,1234.50", "utf-16")
 
 
 @pytest.mark.parametrize(("other", "expected"), [("17/06/2024", date(2024, 2, 1)), ("06/17/2024", date(2024, 1, 2))])
@@ -51,7 +64,7 @@ def test_other_dates_show_whether_the_day_comes_first(read, other, expected):
 
 @pytest.mark.parametrize("others", [[], ["2024-06-17"], ["17/06/2024", "06/17/2024"]])
 def test_an_ambiguous_date_is_refused_with_both_readings(read, others):
-    with pytest.raises(rows.BrokenRowError, match="2024-02-01.*2024-01-02"):
+    with pytest.raises(rows.BrokenRowError, match="2024-01-02 or 2024-02-01"):
         read(HEADER + "".join(f"1,3,{day},2,5\n" for day in ["01/02/2024", *others]))
 
 
@@ -64,7 +77,11 @@ def test_an_ambiguous_date_is_refused_with_both_readings(read, others):
         "17,3,2024-06-17,2.000,5",
         "17,3,2024-06-17,2,1234,50",
         "17,3,31/06/2024,2,5",
-        "17,3,17/06/24,2,5",
+        "17,3,3/4/24,2,5",
+        "17,3,24-06-17,2,5",
+        "17,3,2024-06-17 23:00:00,2,5",
+        "17,3,2024-06-17,$2,5",
+        '17,3,2024-06-17,2,"0,125"',
     ],
 )
 def test_uncertain_values_are_not_guessed(read, line):
@@ -74,5 +91,5 @@ def test_uncertain_values_are_not_guessed(read, line):
 
 @pytest.mark.parametrize("header", ["order_id,customer_id,placed_on,quantity", f"Amount,{HEADER}"])
 def test_a_missing_or_repeated_column_is_named(read, header):
-    with pytest.raises(spreadsheet.HeaderError, match="amount"):
+    with pytest.raises(spreadsheet.UnreadableFileError, match="amount"):
         read(header)

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import csv
+import io
+import re
+from datetime import date
+from unittest import mock
+
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.core.management import call_command
 from django.urls import reverse
-from shop import importing, jobs, uploads
-from shop.models import Order
+from shop import importing, jobs, rows, uploads
+from shop.models import Export, Order
 
-from django_pgbus.models import Batch
+from django_pgbus.models import Batch, DeadLetter
 from django_pgbus.testing import run_enqueued
+from tests.example.samples import order_file
 from tests.support.factories import UserFactory
 from tests.support.shop import HEADER
 
@@ -31,7 +39,7 @@ def upload(client, content, name="orders.csv"):
 def imported(client, content, **options):
     """Upload a file, run its import and return its page."""
     address = upload(client, content, **options).url
-    run_enqueued(["imports", "orders"], raise_failures=False)
+    run_enqueued(["imports"], raise_failures=False)
     return client.get(address)
 
 
@@ -44,10 +52,11 @@ BAD_FILES = {
     "no file": (None, "required"),
     "empty": (b"", "empty"),
     "only a header": (HEADER.encode(), "no_rows"),
-    "wrong columns": (b"id,name\n1,x\n", "header"),
-    "binary": (bytes(range(256)) * 8, "header"),
-    "UTF-32": ((HEADER + ROW).encode("utf-32"), "header"),
-    "UTF-16 without a byte order mark": ((HEADER + ROW).encode("utf-16-le"), "header"),
+    "wrong columns": (b"id,name\n1,x\n", "unreadable"),
+    "binary": (bytes(range(256)) * 8, "unreadable"),
+    "UTF-32": ((HEADER + ROW).encode("utf-32"), "unreadable"),
+    "UTF-16 without a byte order mark": ((HEADER + ROW).encode("utf-16-le"), "unreadable"),
+    "an open quotation mark": ((HEADER + ROW + '"' + ROW).encode(), "unreadable"),
     "too large": (HEADER.encode().ljust(uploads.MAX_MEGABYTES * 2**20 + 1), "size"),
     "too many rows": ((HEADER + "1\n" * (uploads.MAX_ROWS + 1)).encode(), "rows"),
 }
@@ -68,6 +77,56 @@ def test_each_sample_has_new_orders(client, monkeypatch):
     for expected in (2, 4):
         imported(client, client.get(reverse("import-sample")).content)
         assert Order.objects.count() == expected
+
+
+@pytest.mark.parametrize("today", [date(2026, 3, 4), date(2027, 1, 1), date(2030, 3, 20), date(2035, 5, 6)])
+@pytest.mark.parametrize("local_format", ["%m/%d/%Y", "%d/%m/%Y", "%m/%d/%y", "%d.%m.%y", "%d-%m-%y", "%y-%m-%d"])
+def test_the_sample_keeps_its_dates_when_a_spreadsheet_saves_it(monkeypatch, today, local_format):
+    monkeypatch.setattr(uploads, "SAMPLE_ROWS", 1)
+    with mock.patch("django.utils.timezone.localdate", return_value=today):
+        sample = uploads.sample()
+    day = date.fromisoformat(re.search(r"\d+-\d+-\d+", sample)[0])
+    with order_file(sample.replace(str(day), day.strftime(local_format))) as path:
+        assert [rows.validate(row).placed_on for _, row in rows.read(path)] == [day]
+
+
+def test_an_export_right_after_the_import_has_all_its_orders(client, monkeypatch):
+    monkeypatch.setattr(uploads, "SAMPLE_ROWS", 3)
+    sample = client.get(reverse("import-sample"))
+    address = upload(client, sample.content).url
+    assert "Finished" not in client.get(address).text
+    run_enqueued(["imports"])
+    assert "Finished" in client.get(address).text
+
+    client.post(reverse("export-start"))
+    run_enqueued(["exports"])
+    export = client.get(reverse("export-download", args=[Export.objects.get().pk]))
+    exported = [row[: len(rows.COLUMNS)] for row in csv.reader(io.StringIO(export.text))]
+    assert exported[1:] == list(csv.reader(io.StringIO(sample.text)))[1:]
+
+
+def test_a_repeated_order_number_with_other_values_is_listed_with_both_lines(client):
+    page = imported(client, (HEADER + ROW + ROW.replace("9.90", "1.00")).encode())
+    assert re.search("line 3: order 17 .* line 2", page.text)
+    assert page.context["skipped"]["duplicates"] == 0
+    assert str(Order.objects.get().amount) == "9.90"
+
+
+def test_an_invalid_row_is_still_listed_after_a_retry(client):
+    before = imported(client, (HEADER + ROW + "18,3,never,2,9.90\n").encode())
+    call_command("pgbus", "retry", str(DeadLetter.objects.get().pk), stdout=io.StringIO())
+    run_enqueued(["imports"], raise_failures=False)
+    after = client.get(before.request["PATH_INFO"])
+    assert (after.context["invalid"], after.context["interrupted"]) == (1, 0)
+    assert after.context["errors"] == before.context["errors"] != []
+
+
+def test_purged_rows_are_not_called_invalid(client):
+    address = upload(client, (HEADER + ROW).encode()).url
+    call_command("pgbus", "purge", "imports", "--yes", stdout=io.StringIO())
+    run_enqueued(["imports"])
+    page = client.get(address)
+    assert (page.context["invalid"], page.context["interrupted"]) == (0, 1)
 
 
 def test_a_row_that_contradicts_a_saved_order_is_listed_as_invalid(client):

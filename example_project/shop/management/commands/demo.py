@@ -15,7 +15,7 @@ from shop.demo.run import DemoError, Plan, run
 from shop.demo.site import SiteError
 from shop.demo.workers import WorkersError
 from shop.management.commands.import_orders import positive
-from shop.spreadsheet import HeaderError
+from shop.spreadsheet import UnreadableFileError
 
 SAMPLE = Path(__file__).resolve().parents[3] / "orders_sample.csv"
 
@@ -61,7 +61,7 @@ class Command(BaseCommand):
             raise CommandError("--two-databases cannot be combined with --serve, --kill-every or --workers.")
         try:
             adds_up = (two_databases.run if options["two_databases"] else run)(plan, self.stdout)
-        except (OSError, HeaderError, DemoError, SiteError, WorkersError) as error:
+        except (OSError, UnreadableFileError, DemoError, SiteError, WorkersError) as error:
             raise CommandError(str(error)) from error
         except KeyboardInterrupt:
             raise CommandError("Interrupted.", returncode=130) from None

@@ -9,7 +9,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from shop.importing import Imported, import_file
 from shop.rows import COLUMNS
-from shop.spreadsheet import HeaderError
+from shop.spreadsheet import UnreadableFileError
 
 
 class Command(BaseCommand):
@@ -27,7 +27,7 @@ class Command(BaseCommand):
         """Import the file and print the rows that were escaped or rejected."""
         try:
             imported = import_file(file, chunk=chunk, on_chunk=self._print_counts if options["verbosity"] > 1 else None)
-        except (OSError, HeaderError) as error:
+        except (OSError, UnreadableFileError) as error:
             raise CommandError(str(error)) from error
         for line in imported.escaped:
             self.stdout.write(f"line {line}: characters that PostgreSQL cannot store were escaped")
