@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
 from importlib import import_module
-from typing import Any
+from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 from django.db import connections
@@ -13,9 +14,12 @@ from django.db import connections
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.middleware import JobInfo
 from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, selection
-from django_pgbus.tasks.middleware import TenantAware
+from django_pgbus.tasks.middleware import TenantAware, current_tenant, installed
 
 __all__ = ["TenantMiddleware"]
+
+# The connection on which `awrap()` has selected the job's tenant. Another event loop has another connection.
+_connection_of_async_job: Final[ContextVar[Any]] = ContextVar("pgbus_tenant_connection", default=None)
 
 
 class TenantMiddleware(TenantAware):
@@ -48,11 +52,27 @@ class TenantMiddleware(TenantAware):
         tenant = await sync_to_async(_find_tenant)(context)
         thread_selection = await sync_to_async(_select)(tenant)
         loop_selection = _select(tenant)
+        reset_token = _connection_of_async_job.set(_connection())
         try:
             yield
         finally:
+            _connection_of_async_job.reset(reset_token)
             _restore(loop_selection)
             await sync_to_async(_restore)(thread_selection)
+
+
+def is_unknown_to_coroutine() -> bool:
+    """
+    Return whether the calling coroutine cannot tell which tenant it works for.
+
+    Its connection begins in the public schema, whatever the thread of its request or job has selected.
+    """
+    if not any(isinstance(one, TenantMiddleware) for one in installed().values()) or current_tenant() is not None:
+        return False
+    connection = _connection()
+    if not has_tenants(connection) or connection is _connection_of_async_job.get():
+        return False
+    return not isinstance(connection.tenant, _utils().get_tenant_model())  # The public schema can have a tenant too.
 
 
 def _utils() -> Any:
