@@ -5,6 +5,7 @@ import fcntl
 import inspect
 import os
 import random
+import signal
 import threading
 import time
 from contextlib import nullcontext, suppress
@@ -196,6 +197,17 @@ def holds(name):
 @app.task(acks_late=True)
 def holds_late(name):
     _hold(name)
+
+
+@app.task(
+    acks_late=True,
+    max_retries=1,
+    default_retry_delay=0,
+    on_failure=lambda *args: native.record("on_failure", "called"),
+)
+def loses_its_child():
+    native.record("lost", "began")
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 @app.task

@@ -230,6 +230,13 @@ def test_a_setting_without_effect_is_reported(project, values, monkeypatch):
     assert ids() == ["W022"]
 
 
+def test_a_remapped_sigterm_is_reported(project, monkeypatch):
+    project()
+    monkeypatch.setenv("REMAP_SIGTERM", "SIGQUIT")
+    [message] = checks.check_celery()
+    assert (message.id, "REMAP_SIGTERM" in message.msg, "--grace" in message.hint) == ("pgbus.W022", True, True)
+
+
 def test_a_setting_of_the_project_is_not_reported(project):
     project(CELERY_WORKER_PROMETHEUS_PORTS=[8080], CELERY_BROKER_DASHBOARD="shop")
     assert ids() == []

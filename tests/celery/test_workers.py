@@ -11,7 +11,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
-from celery import chord
+from celery import Task, chord
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 
 from django_pgbus import cancel
@@ -135,6 +135,22 @@ def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holdin
     until(lambda: runs("errback", "WorkerLostError"))
     redriving.redrive([job_of(once).id])
     until(lambda: runs("once", "ended"))
+
+
+@pytest.mark.parametrize(
+    ("retries", "rejects", "expected_runs"), [(False, False, 1), (False, True, 5), (True, False, 2), (True, True, 2)]
+)
+def test_a_task_with_acks_late_that_always_loses_its_child_fails_once(celery_worker, retries, rejects, expected_runs):
+    if retries and not hasattr(Task, "retry_on_worker_lost"):
+        pytest.skip("The setting needs Celery 5.7.")
+    options = {"CELERY_TASK_RETRY_ON_WORKER_LOST": retries, "CELERY_TASK_REJECT_ON_WORKER_LOST": rejects}
+    celery_worker(settings=options | {"CELERY_WORKER_POOL": "prefork"}, pgbus={"BACKOFF_BASE": 0.01})
+    result = tasks.loses_its_child.apply_async(link_error=tasks.record_error.s())
+    assert isinstance(ended(result), WorkerLostError)
+    until(lambda: runs("errback", "WorkerLostError"))
+    assert (runs("lost", "began"), runs("errback", "WorkerLostError")) == (expected_runs, 1)
+    assert value("SELECT count(*) FROM pgbus_dead_letters") == (2 if retries else 1)
+    assert not runs("on_failure", "called")  # Celery calls it only in the child.
 
 
 @pytest.mark.parametrize("pool", ["threads", "prefork"])

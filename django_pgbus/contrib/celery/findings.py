@@ -8,6 +8,7 @@ broker to `pgbus://`: on any broker, without this package's app, and without a c
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 import weakref
@@ -291,6 +292,13 @@ def _settings(project: Project) -> Iterator[Finding]:
                 blocks=name in BREAKING_SETTINGS,
                 is_check=name not in HARMLESS_SETTINGS,
             )
+    if os.environ.get("REMAP_SIGTERM"):
+        yield Finding(
+            id="pgbus.W022",
+            message="Celery's environment variable REMAP_SIGTERM has no effect on `runworker`.",
+            hint="Remove it. To requeue tasks with acks_late before the platform kills the worker, use `runworker --grace`.",
+            blocks=False,
+        )
     if find_spec("flower") and not (conf.worker_send_task_events or conf.task_send_sent_event):
         yield Finding(
             id="pgbus.I021",
