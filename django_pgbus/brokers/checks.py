@@ -59,7 +59,8 @@ def _transport(broker: BrokerConfig) -> Iterator[CheckMessage]:
 
 def _plaintext_credentials(broker: BrokerConfig) -> Iterator[CheckMessage]:
     has_credentials = broker.password or broker.token or broker.credentials_file
-    if broker.transport != NATS_TRANSPORT or not has_credentials or broker.tls_ca or broker.tls_cert:
+    requires_tls = broker.tls_ca or broker.tls_cert or broker.tls_handshake_first
+    if broker.transport != NATS_TRANSPORT or not has_credentials or requires_tls:
         return
     if any(url.scheme != "tls" and not _is_local(url.hostname or "") for url in map(urlsplit, broker.servers)):
         yield Warning(

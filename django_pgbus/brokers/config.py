@@ -33,6 +33,7 @@ _SECURITY_KEYS: Final = ("USER", "PASSWORD", "TOKEN", *_FILE_KEYS)
 _BROKER_KEYS: Final = (
     *("SERVERS", "STREAM", "PREFIX", "REPLICAS", "MAX_AGE", "TIMEOUT", "ACK_WAIT", "TRANSPORT", "USE_IN_TESTS"),
     *_SECURITY_KEYS,
+    "TLS_HANDSHAKE_FIRST",
 )
 
 
@@ -58,6 +59,7 @@ class BrokerConfig:
     tls_ca: str | None = None
     tls_cert: str | None = None
     tls_key: str | None = None
+    tls_handshake_first: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -287,6 +289,7 @@ def _broker(alias: str, values: object, origin: str) -> BrokerConfig:
         ack_wait=section.seconds("ACK_WAIT", default.ack_wait, low=0.1, high=3600),
         transport=section.string("TRANSPORT") or default.transport,
         use_in_tests=section.flag("USE_IN_TESTS"),
+        tls_handshake_first=section.flag("TLS_HANDSHAKE_FIRST"),
         **{key.lower(): section.string(key) for key in _SECURITY_KEYS},
     )
     _check_servers(section, config)

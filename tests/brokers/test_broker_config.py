@@ -75,6 +75,7 @@ def test_values_are_converted(configure):
         (broker(USER="shop", PASSWORD="x", TOKEN="y"), "TOKEN"),
         (broker(TLS_KEY="key.pem"), "TLS_CERT"),
         (broker(TLS_CA="-----BEGIN CERTIFICATE-----"), "TLS_CA"),
+        (broker(TLS_HANDSHAKE_FIRST="no"), "TLS_HANDSHAKE_FIRST"),
         (broker(USE_IN_TESTS="no"), "USE_IN_TESTS"),
         (broker(TRANSPORT="missing.Transport"), "TRANSPORT"),
         (broker(TRANSPORT="builtins.dict"), "TRANSPORT"),

@@ -27,6 +27,7 @@ from django_pgbus.brokers.transports import (
     BrokerUnavailable,
     Outgoing,
     get_transport,
+    nats_connection,
     reset_transports,
 )
 from django_pgbus.conf import get_settings, problems
@@ -231,10 +232,26 @@ def test_tls_verifies_both_sides(nats_installed, settings, tmp_path):
         assert get_transport().status().messages == 0
 
 
+def test_tls_can_begin_before_the_greeting(nats_installed, settings, tmp_path):
+    certificate, key = write_certificate(tmp_path, "server")
+    tls = f'tls {{ cert_file: "{certificate}", key_file: "{key}", handshake_first: true, timeout: 30 }}'
+    with NatsCluster(config=tls) as server:
+        configure(settings, server.broker_settings(TLS_CA=certificate, TLS_HANDSHAKE_FIRST=True))
+        assert get_transport().status().messages == 0
+
+
+def test_a_server_that_is_too_old_is_refused(settings, nats_broker, monkeypatch):
+    monkeypatch.setattr(nats_connection, "MIN_SERVER_VERSION", (99, 0))
+    configure(settings, nats_broker)
+    with pytest.raises(BrokerUnavailable, match=r"NATS 99\.0 or later"):
+        get_transport().status()
+
+
 def test_tls_never_falls_back_to_plain_text(settings, nats_broker, tmp_path):
     for asks in (
         {"SERVERS": nats_broker["SERVERS"][0].replace("nats:", "tls:")},
         {"TLS_CA": write_certificate(tmp_path, "ca")[0]},
+        {"TLS_HANDSHAKE_FIRST": True},
     ):
         configure(settings, nats_broker | asks)
         with pytest.raises(BrokerUnavailable):

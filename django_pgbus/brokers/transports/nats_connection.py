@@ -33,6 +33,7 @@ except ImportError as error:
 CLOSE_SECONDS: Final = 1.0
 POLL_SECONDS: Final = 0.1  # how often a call that has no answer yet looks for progress
 FIRST_FETCH_BYTES: Final = 1 << 20
+MIN_SERVER_VERSION: Final = (2, 10)  # Older servers can stall an inbox.
 
 
 class NoResponders(BrokerUnavailable):
@@ -128,6 +129,7 @@ class NatsConnection:
                     token=config.token,
                     user_credentials=_credentials(config),
                     tls=_tls_context(config),
+                    tls_handshake_first=config.tls_handshake_first,
                     allow_reconnect=False,
                     max_reconnect_attempts=1,  # With 0, nats-py would try forever.
                     reconnect_time_wait=0,
@@ -136,6 +138,7 @@ class NatsConnection:
                     error_cb=self._on_error,  # The default callback logs a traceback, whose locals hold credentials.
                     closed_cb=self._on_closed,
                 )
+            _check_version(self.client)
         except BaseException as error:
             cause = self.last_error or error  # The error itself may only say that no server is available.
             await self.close()
@@ -301,6 +304,15 @@ def describe(error: BaseException) -> str:
     return "timed out" if isinstance(error, TimeoutError) else type(error).__name__
 
 
+def _check_version(client: Client) -> None:
+    version = client.connected_server_version
+    if (version.major, version.minor) < MIN_SERVER_VERSION:
+        expected = ".".join(map(str, MIN_SERVER_VERSION))
+        raise BrokerUnavailable(
+            f"NATS {expected} or later is required, found {version.major}.{version.minor}; upgrade it"
+        )
+
+
 def _credentials(config: BrokerConfig) -> RawCredentials | None:
     """Read and check the file. nats-py would search a file without a JWT forever, and misreads Windows line endings."""
     if not config.credentials_file:
@@ -315,7 +327,8 @@ def _credentials(config: BrokerConfig) -> RawCredentials | None:
 
 def _tls_context(config: BrokerConfig) -> ssl.SSLContext | None:
     """Return a context if the settings ask for TLS. The files are read for each connection, so they can be renewed."""
-    if not (config.tls_ca or config.tls_cert or any(server.lower().startswith("tls:") for server in config.servers)):
+    has_tls_url = any(server.lower().startswith("tls:") for server in config.servers)
+    if not (config.tls_ca or config.tls_cert or config.tls_handshake_first or has_tls_url):
         return None
     try:
         context = ssl.create_default_context(cafile=config.tls_ca)
