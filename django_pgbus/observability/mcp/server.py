@@ -15,7 +15,15 @@ import anyio.to_thread
 from django.db import DatabaseError, connections, transaction
 from django.utils import translation
 from mcp.server.lowlevel import Server
-from mcp.types import CallToolRequestParams, CallToolResult, ListToolsResult, TextContent, ToolAnnotations
+from mcp.shared.exceptions import MCPError
+from mcp.types import (
+    INVALID_PARAMS,
+    CallToolRequestParams,
+    CallToolResult,
+    ListToolsResult,
+    TextContent,
+    ToolAnnotations,
+)
 from mcp.types import Tool as ToolListing
 
 from django_pgbus import __version__
@@ -70,7 +78,8 @@ def answer(name: str, raw_arguments: dict[str, Any] | None) -> CallToolResult:
     """Run one tool call and return its result, or an error response that explains the failure."""
     tool = TOOLS.get(name)
     if tool is None:
-        return _error_response(f"There is no such tool. Available tools: {', '.join(TOOLS)}.")
+        # The specification makes this an error of the protocol, and not the result of a tool.
+        raise MCPError(INVALID_PARAMS, f"There is no such tool. Available tools: {', '.join(TOOLS)}.")
     try:
         arguments = tool.arguments(raw_arguments or {})
         with _call_slot(), reading():

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+import anyio
 import pytest
+from mcp import Client
+from mcp.shared.exceptions import MCPError
 
 from django_pgbus.observability.mcp import server
 from tests.observability.mcp.asking import ask, refusal
@@ -96,8 +99,28 @@ def test_unknown_arguments_are_refused() -> None:
     assert refusal("pgbus_job") == "id: field required."
     text = refusal("pgbus_queue", name="default", hunter2="hunter2")
     assert text == "an argument: there is no such argument; pgbus_queue takes name."
-    assert "Available tools: pgbus_health, pgbus_why" in refusal("pgbus_hunter2")
-    assert "hunter2" not in refusal("pgbus_hunter2")
+
+
+@pytest.mark.ci
+def test_an_unknown_tool_is_an_error_of_the_protocol() -> None:
+    async def call() -> MCPError:
+        async with Client(server.build()) as client:
+            with pytest.raises(MCPError, match="Available tools: pgbus_health, pgbus_why") as raised:
+                await client.call_tool("pgbus_hunter2", {})
+        return raised.value
+
+    error = anyio.run(call)
+    assert error.code == -32602
+    assert "hunter2" not in error.message
+
+
+@pytest.mark.django_db
+@pytest.mark.usefixtures("mcp_on_test_connection")
+def test_a_whole_float_is_an_integer() -> None:
+    job, _ = MessageFactory.create_batch(2)
+    assert len(ask("pgbus_jobs", limit=1.0)["jobs"]) == 1
+    assert ask("pgbus_why", id=float(job.pk))["id"] == job.pk
+    assert refusal("pgbus_why", id=2.0**53).startswith("id: ")
 
 
 @pytest.mark.django_db
