@@ -99,6 +99,9 @@ class Operator:
         The admin's subclass writes a `LogEntry` with `text` for the object `about`. `deleted` logs it as a deletion.
         """
 
+    def log_ended_jobs(self, ids: Sequence[int], text: str) -> None:
+        """Do nothing. The admin's subclass adds `text` to the history of each of these archived jobs."""
+
     def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
         """
         Call `apply` and, if it changed anything, write a log entry in the same transaction. Return its result.

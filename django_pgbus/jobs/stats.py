@@ -52,7 +52,8 @@ class JobRow:
     """
     The fields that describe the status of a job in any table.
 
-    reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
+    reason: why the job is delayed or was dead-lettered, or the note that was archived with it. For a parked job, it is
+        "released" if an operator has released its slot.
     waits_for, key: what a parked job waits for, such as "semaphore" and its concurrency key; empty for other jobs.
     """
 

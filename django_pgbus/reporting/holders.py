@@ -132,6 +132,11 @@ def stuck_for(seconds: float | None) -> str:
     return "" if seconds is None else gettext("stuck for %(age)s") % {"age": formatting.age(seconds)}
 
 
+def describe_pauses(queues: Iterable[str]) -> str:
+    """Return a sentence for each of these paused queues."""
+    return " ".join(gettext("Queue %(queue)s is paused.") % {"queue": formatting.printable(queue)} for queue in queues)
+
+
 def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, stuck: Stuck) -> Holder:
     status = job_status.describe_job(job, snapshot)
     running_for = None
@@ -160,11 +165,10 @@ def _obstacles(job: ListedJob, snapshot: SystemSnapshot) -> Iterator[str]:
     """Yield every obstacle, because a retry does not start on time if its queue is paused or has no worker."""
     if job.reason == "retry" and job.due_at:
         yield _retry(job, (job.due_at - snapshot.time).total_seconds())
-    queue = {"queue": formatting.printable(job.queue)}
     if job.queue in snapshot.pauses.queues:
-        yield gettext("Queue %(queue)s is paused.") % queue
+        yield describe_pauses([job.queue])
     elif snapshot.unserved([job.queue]):
-        yield job_status.NOT_SERVED % queue
+        yield job_status.NOT_SERVED % {"queue": formatting.printable(job.queue)}
 
 
 def _retry(job: ListedJob, due_in: float) -> str:

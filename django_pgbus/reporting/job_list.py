@@ -127,8 +127,8 @@ def key_users(text: str, limit: int) -> KeyUsers:
     key = secret_keys.resolve(text)
     users = stats.at_key(key, limit)
     if key == text and users.jobs:  # The text is no encrypted reference, so it may be a guess.
-        keys_with_secrets = key_masking.names_of(users.jobs)
-        if stored(key) in keys_with_secrets:
+        name = key_masking.names_of(users.jobs).get(stored(key), "")
+        if keys.confirms_guess(key, name):
             return KeyUsers()
     return users
 

@@ -41,6 +41,8 @@ Text = str | Promise
 
 # A receive() without a timeout is stored with a due time about thirty years ahead.
 NEVER_DUE: Final = timedelta(days=25 * 365)
+# Workers keep a released job's due time a moment ahead until its turn comes. A later due time is the job's own.
+RELEASED_DUE_WITHIN: Final = timedelta(seconds=5)
 
 
 class StatusKind(StrEnum):
@@ -124,9 +126,16 @@ class SystemSnapshot:
             return bool(job.due_at > self.time)
         return kind == "receive" and job.due_at - self.time > NEVER_DUE
 
+    def waits_after_release(self, job: Any) -> bool:
+        """Return whether a job has lost its slot to an operator's Release, and lets the jobs before it run first."""
+        is_released = getattr(job, "released", False) or getattr(job, "reason", "") == "released"  # a model, or a row
+        if not is_released or job.due_at is None or job.waits_for != "semaphore":
+            return False
+        return bool(job.due_at - self.time < RELEASED_DUE_WITHIN)
+
     def due_at(self, job: Any) -> datetime | None:
-        """Return the due time to show for a job, or None if it has none or waits without a timeout."""
-        return None if self.waits_without_timeout(job) else job.due_at
+        """Return the due time to show for a job, or None if it has none or does not wait for it."""
+        return None if self.waits_without_timeout(job) or self.waits_after_release(job) else job.due_at
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
@@ -153,7 +162,7 @@ def read_snapshot() -> SystemSnapshot:
 
 def _may_be_suspended(job: Any) -> bool:
     """A suspended workflow is snoozed or, if it has a concurrency limit, parked until it is due, without a `reason`."""
-    return bool(getattr(job, "due_at", None)) and getattr(job, "reason", "") in {"snoozed", ""}
+    return bool(getattr(job, "due_at", None)) and getattr(job, "reason", "") in {"snoozed", "released", ""}
 
 
 def _keys_that_may_be_stopped(job: Any) -> list[str]:
@@ -200,6 +209,9 @@ WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
 PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
 PARKED_UNTIL_DUE: Final = _(
     "The job is parked until it is due. It will then request the concurrency slot or uniqueness key that it needs."
+)
+PARKED_AFTER_RELEASE: Final = _(
+    "An operator has released the job's slot. The job runs again after the jobs that were parked before it."
 )
 
 TASK_NOT_FOUND: Final = _(
@@ -391,12 +403,14 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the first reason that keeps a parked job waiting: a stopped key, its time, a pause, or what it needs."""
     is_queue_paused = job.queue in snapshot.pauses.queues
     stop = snapshot.stop_of(job)
+    is_released = snapshot.waits_after_release(job)
+    is_due = job.due_at is None or is_released
     # A stopped key explains the wait of a job that is due. A job that is not due waits for its own time instead, unless
     # the stop has an end (`until`), as an open circuit breaker does. The breaker may have set that job's due time, so
     # "not due yet" would hide the cause.
-    if stop and (job.due_at is None or stop.until) and not is_queue_paused:
+    if stop and (is_due or stop.until) and not is_queue_paused:
         return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
-    if job.due_at is not None:
+    if not is_due:
         return _describe_timed(job, snapshot, not_due=(_("not due yet"), PARKED_UNTIL_DUE))
     if is_queue_paused:
         return DisplayStatus(
@@ -406,7 +420,9 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
         reason = awaited_code.explain_job(need, job.enqueued_at)
         return DisplayStatus(kind=StatusKind.WAITING, state=awaited_code.STATE, reason=reason)
     texts = texts_for(job.waits_for)
-    return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=texts.reason)
+    return DisplayStatus(
+        kind=StatusKind.WAITING, state=texts.state, reason=PARKED_AFTER_RELEASE if is_released else texts.reason
+    )
 
 
 def stop_kind(stop: StoppedKey) -> StatusKind:

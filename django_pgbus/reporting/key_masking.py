@@ -78,15 +78,15 @@ def masked_jobs(jobs: Sequence[J]) -> list[J]:
 
 
 def names_of(ids: Collection[int]) -> dict[str, str]:
-    """Return {stored key: masked name} for the keys of these jobs that contain a secret. Makes at most two queries."""
+    """Return {stored key: name} for those keys of these jobs that are hashed or masked. Makes at most two queries."""
     jobs = job_columns(ids, "id", "task", "constraints")
     constraints_by_id = {id: text for id, _task, text in jobs}
     constraints_by_id |= masked_constraints(jobs)
 
-    names = {}
+    names: dict[str, str] = {}
     for text in constraints_by_id.values():
         for rule in constraints.parse_or_empty(text).rules:
-            if MASK in rule.name:
+            if rule.name and MASK not in names.get(rule.key, ""):  # Any job that masks the key decides.
                 names[rule.key] = rule.name
     return names
 

@@ -2,7 +2,8 @@
 The read-only statement that finds keys by a part of their name, in any case. It only preselects keys for `keys.Search`.
 
 A key's `name` is the form that operators see, with sensitive values masked. It is empty if the key itself is shown.
-`part` is the text to find, and `pattern` a looser LIKE pattern for it. No index covers names, so each source of keys reads
+`part` is the text to find, and `pattern` a looser LIKE pattern for it. `json_part` is `part` as JSON spells it.
+No index covers names, so each source of keys reads
 only its first `reach` rows, and yields at most `most` keys.
 """
 
@@ -43,19 +44,25 @@ def _named_keys(table: str, order: str) -> str:
     )"""
 
 
-def _busy_keys(rows: str, names_table: str, rank: str = "-count(*)") -> str:
+def _busy_keys(rows: str, waits_for: str, names_table: str, rank: str = "-count(*)") -> str:
     """
     Select the keys that contain `part` from `rows`, a query for slots or parked jobs. `rank` is the aggregate to sort by.
 
     If a key has a name in `names_table`, that must contain `part` too. Otherwise a search would find a masked value.
+    A hashed key has no name there until a job has taken it, so the rules of one of its parked jobs are searched instead.
     `OFFSET 0` makes PostgreSQL group the rows first, so that it compares each key only once.
     """
     part = _lowered("%(part)s::text")
     name = f"(SELECT nullif(name, '') FROM {names_table} WHERE key = busy.key)"
+    rules = f"""(
+        SELECT constraints::text FROM pgbus_blocked_executions WHERE waits_for = '{waits_for}' AND key = busy.key
+        ORDER BY due_at, priority DESC, id LIMIT 1
+    )"""
     return f"""(
         SELECT key
         FROM (SELECT key, {rank} AS rank FROM ({rows}) AS used GROUP BY key ORDER BY rank, key OFFSET 0) AS busy
         WHERE strpos({_lowered("key")}, {part}) > 0 AND coalesce(strpos({_lowered(name)}, {part}) > 0, true)
+           OR starts_with(key, 'sha256:') AND strpos(lower({rules}), lower(%(json_part)s::text)) > 0
         ORDER BY rank, key
         LIMIT %(most)s::int
     )"""
@@ -68,7 +75,7 @@ def _awaited_keys(waits_for: str, names_table: str) -> list[str]:
         ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
     """
     sampled_waiters = f"SELECT key FROM sampled WHERE waits_for = '{waits_for}'"
-    return [_busy_keys(first_waiters, names_table), _busy_keys(sampled_waiters, names_table)]
+    return [_busy_keys(first_waiters, waits_for, names_table), _busy_keys(sampled_waiters, waits_for, names_table)]
 
 
 # About 500 pages (of 8192 bytes) of parked jobs, as a percentage of the table. They reveal a large backlog that lies beyond
@@ -92,8 +99,12 @@ _OLDEST_WAITERS = """
 # that hold up work.
 _KEY_SOURCES = [
     *(_named_keys(table, order) for table, order in _KEY_TABLES.items()),
-    _busy_keys("SELECT key FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int", "pgbus_semaphores"),
-    _busy_keys(_OLDEST_WAITERS, "pgbus_semaphores", rank="min(parked_at)"),
+    _busy_keys(
+        "SELECT key FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int",
+        "semaphore",
+        "pgbus_semaphores",
+    ),
+    _busy_keys(_OLDEST_WAITERS, "semaphore", "pgbus_semaphores", rank="min(parked_at)"),
     *_awaited_keys("semaphore", "pgbus_semaphores"),
     *_awaited_keys("key", "pgbus_uniqueness_keys"),
     *_awaited_keys("rate", "pgbus_rate_limits"),

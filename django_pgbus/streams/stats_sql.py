@@ -254,6 +254,7 @@ GROUPS = Statement(
            lease.reclaims AS lease_reclaims,
            failed.id AS failed_id, failed.position AS failed_position, failed.status AS failed_status,
            failed.attempts AS failed_attempts, failed.due_at AS failed_due_at, failed.is_due AS failed_is_due,
+           extract(epoch FROM statement_timestamp() - failed.created_at)::float8 AS failed_seconds,
            {_HALTING_COLUMNS},
            leases.number AS leases, ready.number AS ready, running.number AS running, dead.number AS dead
     FROM unnest(%(streams)s::bigint[]) AS asked (stream_id)
@@ -281,7 +282,7 @@ GROUPS = Statement(
     ) AS lease ON true
     LEFT JOIN LATERAL (
         SELECT exception.id, exception.position, exception.status, exception.attempts, exception.due_at,
-               exception.due_at <= statement_timestamp() AS is_due
+               exception.created_at, exception.due_at <= statement_timestamp() AS is_due
         FROM pgbus_stream_exceptions AS exception
         WHERE exception.group_id = groups.id
           AND exception.status IN ('ready', 'running')

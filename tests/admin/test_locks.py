@@ -315,7 +315,8 @@ def test_discard_parked_shows_the_count_and_keeps_jobs_parked_later(admin_client
     assert message_texts(post_confirmation(admin_client, url, asked)) == ["3 parked jobs were discarded."]
     assert [state(id) for id in shown_then] == ["discarded"] * 3
     assert (state(first), state(since), state(other)) == ("ready", "parked", "parked")
-    (started, finished) = logged()
+    (started, *jobs, finished) = logged()
+    assert [model for model, _, _ in jobs] == ["archived"] * 3
     assert started[:2] == ("semaphore", "a")
     assert f"job {shown_then[-1]}." in started[2]
     assert finished == ("semaphore", "a", "3 parked jobs were discarded.")
@@ -382,7 +383,7 @@ def test_actions_work_for_keys_with_any_characters(key: str, admin_client: Clien
     assert (state(third), parked()) == ("discarded", [])
     confirm(admin_client, unique_rows(admin_client)[cut(key)]["discard_url"])
     assert (keys(), state(lock)) == ({}, "ready")
-    assert {object_id for _, object_id, _ in logged()} == {stored(key)}
+    assert {object_id for model, object_id, _ in logged() if model != "archived"} == {stored(key)}
 
 
 @pytest.mark.parametrize("decision", ["release", "discard_parked", "discard_lock"])

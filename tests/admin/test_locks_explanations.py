@@ -14,11 +14,12 @@ from django_pgbus.actions import keys as key_actions
 from django_pgbus.actions.rerun import RERUN
 from django_pgbus.jobs import blocked_executions
 from django_pgbus.management.cli import locks as locks_command
-from django_pgbus.models import Delayed
+from django_pgbus.models import BlockedExecution, Delayed
 from django_pgbus.reporting import formatting, parked_summary
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.tasks.masking import MASK
-from tests.admin.key_tasks import TOKEN, secretive
+from django_pgbus.testing import run_enqueued
+from tests.admin.key_tasks import TOKEN, call, download, in_order, secretive
 from tests.support.constrained import enqueue, one, run, unique
 from tests.support.factories import (
     BlockedExecutionFactory,
@@ -27,7 +28,7 @@ from tests.support.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.support.locks_page import PAGE, address, confirm, limited, open_confirmation, unique_rows
+from tests.support.locks_page import PAGE, address, confirm, limited, open_confirmation, page_context, unique_rows
 from tests.support.queueing import fail
 from tests.support.terminal import document, pgbus
 
@@ -160,3 +161,66 @@ def test_discard_names_the_action_that_the_job_offers_afterwards(admin_client):
     assert str(RERUN.label) in text_of(admin_client, url)
     confirm(admin_client, url)
     assert str(RERUN.label) in text_of(admin_client, reverse("admin:pgbus_archived_change", args=[job]))
+
+
+def test_a_key_names_the_paused_queue_of_its_parked_jobs(admin_client):
+    BlockedExecutionFactory(key="a", queue="mail")
+    BlockedExecutionFactory(key="a"), BlockedExecutionFactory(key="b")
+    assert not limited(admin_client)["a"]["pauses"]
+
+    QueueStateFactory(queue="mail", paused_at=timezone.now())
+    assert "Queue mail is paused" in text_of(admin_client, reverse(PAGE))
+    assert {key["key"]: key["paused_queues"] for key in document("locks")["concurrency"]} == {"a": ["mail"], "b": []}
+    assert "Queue mail is paused" in pgbus("locks").err
+
+
+def test_a_rate_key_names_the_paused_queue_of_its_parked_jobs(admin_client):
+    call.enqueue("a")
+    run_enqueued()
+    BlockedExecutionFactory(key="a", waits_for="rate", queue="mail")
+    QueueStateFactory(queue="mail", paused_at=timezone.now())
+    assert "Queue mail is paused" in text_of(admin_client, reverse(PAGE))
+
+
+@pytest.mark.parametrize("after", [None, 3600], ids=["holds its slot", "is only parked"])
+@pytest.mark.parametrize("token", ["", TOKEN])
+def test_a_long_key_is_shown_and_found_by_a_part(admin_client, after, token):
+    enqueue(download, f"https://example.com/{'x' * 330}/März.pdf?token=", token, after=after)
+    for query in ({}, {"q": "EXAMPLE.com"}, {"q": "/März.pdf"}):
+        (label,) = limited(admin_client, **query)
+        assert label.startswith("https://example.com/")
+    assert page_context(admin_client, q=TOKEN)["no_match"]
+    assert TOKEN not in pgbus("locks", "--json").out
+
+
+def test_a_released_job_says_that_it_waits_behind_the_others(admin_client):
+    WorkerFactory()
+    released = enqueue(one, "a")
+    run()
+    enqueue(one, "a"), enqueue(one, "a")
+    confirm(admin_client, address("release", key="a"))
+
+    page = reverse("admin:pgbus_blockedexecution_change", args=[released])
+    assert "released the job" in text_of(admin_client, page)
+    assert "not due yet" not in text_of(admin_client, reverse("admin:pgbus_blockedexecution_changelist"))
+    shown = pgbus("show", released).out
+    assert "released the job" in shown
+    assert "not due yet" not in shown
+
+    BlockedExecution.objects.filter(pk=released).update(due_at=days_ago(-1))  # the time of its own retry
+    assert "not due yet" in text_of(admin_client, page)
+
+
+def test_the_history_of_a_discarded_job_names_the_operator(admin_client, admin_user):
+    enqueue(one, "a")
+    parked = enqueue(one, "a")
+    confirm(admin_client, address("discard_parked", key="a"))
+    history = admin_client.get(reverse("admin:pgbus_archived_history", args=[parked]))
+    assert [entry.user for entry in history.context["action_list"]] == [admin_user]
+
+
+def test_a_higher_limit_for_an_ordered_key_is_refused_in_the_forms_words(admin_client):
+    in_order.enqueue()
+    response = admin_client.post(address("set_limit", key="ledger", kind="semaphore"), {"post": "yes", "to": 3})
+    assert "in order" in response.context["error"]
+    assert "None" not in response.context["error"]

@@ -13,6 +13,7 @@ from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
 from django.utils import translation
 
 from django_pgbus import (
@@ -46,6 +47,7 @@ from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import consume_stream
 from tests.processes.support.harness import execute
+from tests.support.locks_page import confirm, logged
 from tests.support.ranges import empty_registries
 from tests.support.transports import MEMORY_TRANSPORT
 
@@ -519,6 +521,26 @@ def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, 
 
     assert sends[1] == sends[0]
     assert len(broker.messages) == 5
+
+
+def test_a_relay_that_is_rewound_in_the_admin_resends_old_entries_only_by_force(broker, sends, admin_client):
+    relay("out", to="east")
+    Stream("out").append_many([1, 2, 3])
+    stream_id = logs.find("out").id
+    execute(f"UPDATE pgbus_stream_{stream_id} SET appended_at = now() - interval '29 days' WHERE position = 1")
+    consume_stream("out")
+    path = reverse("admin:pgbus_streamlog_rewind", query={"stream": stream_id, "group": "relay"})
+
+    confirm(admin_client, f"{path}&to=beginning")
+    assert consume_stream("out") == 0
+    confirm(admin_client, f"{path}&to=position&position=1")
+    consume_stream("out")
+    confirm(admin_client, f"{path}&to=beginning&force=yes")
+    consume_stream("out")
+
+    first, later_ones, forced = sends
+    assert (later_ones, forced) == (first[1:], first)
+    assert ["by force" in text for _model, _id, text in logged()] == [False, True]
 
 
 @pytest.mark.parametrize(("remotes", "expected"), [({}, []), (SETTINGS["REMOTES"], [(STREAM, timedelta(days=7))])])

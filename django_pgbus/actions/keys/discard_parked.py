@@ -93,6 +93,7 @@ class DiscardParked(Action):
                 continue
             log(logged_as(key), gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
             done = slot_operations.discard_parked(StoredKey(key.key), up_to=up_to, seen_at=parse_seen_at(data))
+            log.log_ended_jobs(done.first_ids, gettext("Cancelled with the other parked jobs of its key."))
             log(logged_as(key), DISCARDED(done))
             discarded += done
             kept_workflows += done.workflows_left  # `done` is an int with this extra attribute.

@@ -23,6 +23,8 @@ from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.conf import database
+from django_pgbus.queues.models import Archived
 from django_pgbus.reprs import escaped
 
 # A project may override `confirm.html`, so these fields of a `Confirmation` keep their earlier names there.
@@ -56,6 +58,12 @@ class AdminLog(Operator):
         """Write one log entry about the object."""
         rows: Any = [LoggedRow(about)]
         LogEntry.objects.log_actions(self.user.pk, rows, DELETION if deleted else CHANGE, text)
+
+    def log_ended_jobs(self, ids: Sequence[int], text: str) -> None:
+        """Write one log entry about each of these archived jobs."""
+        jobs = Archived.objects.using(database()).filter(pk__in=ids).only("task").order_by("pk")
+        rows: Any = [LoggedRow(job) for job in jobs]
+        LogEntry.objects.log_actions(self.user.pk, rows, CHANGE, text)
 
 
 def wrong_number(data: Data) -> str:

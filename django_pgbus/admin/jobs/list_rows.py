@@ -158,8 +158,9 @@ def _time(job: ListedJob, snapshot: SystemSnapshot) -> Time:
         return Time(gettext("no timeout"))
     now = snapshot.pauses.now
     # A delayed job shows its due time even if that has passed. Any other job shows it only while it lies ahead.
-    if job.due_at is not None and (job.place == stats.DELAYED or job.due_at > now):
-        return Time(job_labels.relative(job.due_at, now), formatting.timestamp(job.due_at))
+    due_at = snapshot.due_at(job)
+    if due_at is not None and (job.place == stats.DELAYED or due_at > now):
+        return Time(job_labels.relative(due_at, now), formatting.timestamp(due_at))
     if job.since is None:
         return Time()
     has_ended = job.place in {stats.DEAD, stats.DONE}

@@ -179,8 +179,7 @@ def _parked(job: Any) -> Iterator[Row]:
         detail=str(texts_for(job.waits_for).state),
         kind="waiting",
     )
-    # A workflow that waits for its children, or for a message without a timeout, has only an internal due time.
-    if job.due_at is not None and not job.situation.waits_without_timeout(job):
+    if job.situation.due_at(job):
         yield Row(
             start=job.due_at,
             text=_("Due"),

@@ -72,6 +72,7 @@ class HeldByEntry:
     due_at: datetime  # when it may run next
     running: bool
     due: bool  # whether `due_at` has passed
+    seconds: float  # since it first failed or was postponed
 
     @property
     def snoozed(self) -> bool:
@@ -122,6 +123,7 @@ def holds_of(row: Any, first_unclaimed: Any, writer: Writer | None) -> list[Hold
             due_at=row.failed_due_at,
             running=row.failed_status == "running",
             due=row.failed_is_due,
+            seconds=row.failed_seconds,
         )
         holds.append(entry)
 
