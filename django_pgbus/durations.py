@@ -11,8 +11,9 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
+from django.apps import apps
 from django.utils import dateparse
-from django.utils.translation import gettext
+from django.utils.translation import gettext, gettext_noop
 
 from django_pgbus.reprs import short_repr
 
@@ -61,13 +62,13 @@ def parse_duration(text: str) -> timedelta:
     if (duration := sum_of_amounts(cleaned)) is not None:
         return duration
     if cleaned.count(":") == 1:
-        message = gettext(
+        message = gettext_noop(
             "Expected a duration with units, such as 1h30m or 1min30s, got %(text)s, which could be hours and minutes "
             "or minutes and seconds."
         )
     else:
-        message = gettext("Expected a duration with a unit, such as 30s, 10min, 1h30m or 7d, got %(text)s.")
-    raise ValueError(message % {"text": short_repr(text)})
+        message = gettext_noop("Expected a duration with a unit, such as 30s, 10min, 1h30m or 7d, got %(text)s.")
+    raise _refusal(message, text)
 
 
 def sum_of_amounts(text: str) -> timedelta | None:
@@ -79,21 +80,28 @@ def sum_of_amounts(text: str) -> timedelta | None:
     seconds = 0.0
     for number, unit in amounts:
         if unit == "M":
-            raise ValueError(gettext("Expected min for minutes or d for days, got M, which could also mean months."))
+            message = gettext_noop("Expected min for minutes or d for days, got M, which could also mean months.")
+            raise _refusal(message, text)
         _refuse_grouped(number)
         seconds += float(number.replace(",", ".")) * SECONDS_PER_UNIT[unit.lower()]
     if seconds > MAX_DAYS * SECONDS_PER_UNIT["d"]:
-        message = gettext("Expected a duration of at most %(days)s days, got %(text)s.")
-        raise ValueError(message % {"days": MAX_DAYS, "text": short_repr(text)})
+        message = gettext_noop("Expected a duration of at most %(days)s days, got %(text)s.")
+        raise _refusal(message, text)
     return timedelta(seconds=seconds)
 
 
 def _refuse_grouped(number: str) -> None:
     if _GROUPED_NUMBER.fullmatch(number):
-        message = gettext(
+        message = gettext_noop(
             "Expected a number such as 3600 or 3.6, got %(text)s, which may or may not be grouped in thousands."
         )
-        raise ValueError(message % {"text": short_repr(number)})
+        raise _refusal(message, number)
+
+
+def _refusal(message: str, text: str) -> ValueError:
+    if apps.ready:  # The settings are read earlier, when Django cannot translate yet.
+        message = gettext(message)
+    return ValueError(message % {"text": short_repr(text), "days": MAX_DAYS})
 
 
 def single_spaced(text: object) -> str:

@@ -105,7 +105,7 @@ def start_project(folder, declared, *arguments):
 @pytest.mark.ci
 @pytest.mark.parametrize(
     ("command", "declared"),
-    [("check", {"IDEMPOTENCY_TTL": "30d"}), ("migrate", {"THREADS": 0}), ("pgbus_worker", ["nonsense"])],
+    [("check", {"IDEMPOTENCY_TTL": "1M"}), ("migrate", {"THREADS": 0}), ("pgbus_worker", ["nonsense"])],
 )
 def test_a_command_reports_settings_that_would_stop_django_from_starting(tmp_path, command, declared):
     ended = start_project(tmp_path, declared, "-m", "django", command)
