@@ -29,7 +29,7 @@ class HistogramField(ArrayField):  # type: ignore[type-arg, unused-ignore]  # ge
         return name, f"{ArrayField.__module__.rpartition('.')[0]}.ArrayField", list(args), kwargs
 
 
-class LongNumberField(models.Field):  # type: ignore[type-arg]
+class LongNumberField(models.Field):  # type: ignore[type-arg, unused-ignore]  # generic only in some django-stubs versions
     """A number of any length. A DecimalField is limited to 1,000 digits."""
 
     def db_type(self, connection: Any) -> str:
