@@ -133,11 +133,11 @@ def _archive(statement: Statement, expired: dict[int, datetime]) -> list[EndedJo
 def end_archived(archived: Sequence[EndedJob]) -> None:
     """Let the features clean up after the archived jobs, and report each as expired after the commit."""
     end(archived)
-    for job in archived:
-        wake.once_committed(partial(_report_expired, job.id))
+    if archived:
+        wake.once_committed(partial(_report_expired, [job.id for job in archived]))
 
 
-def _report_expired(id: int) -> None:
-    """Report an archived job as expired, as the worker that claimed it would otherwise have done."""
-    if delivery := recover.read_archived(id):
+def _report_expired(ids: Sequence[int]) -> None:
+    """Report archived jobs as expired, as the workers that claimed them would otherwise have done."""
+    for delivery in recover.read_archived(ids):
         concluding.expired_while_waiting(delivery)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from django.db import connections
 from django.db.backends.signals import connection_created
 
 from django_pgbus.conf import database
+
+T = TypeVar("T")
 
 # --- Format PostgreSQL array literals for the statements that handle many jobs at once ----------------------
 # psycopg formats arrays element by element in Python. Each job adds an element to several arrays, so that formatting
@@ -38,6 +40,11 @@ def json_texts(values: Iterable[str]) -> str:
     An array literal would escape every quote, which the driver escapes again and PostgreSQL then undoes twice.
     """
     return "\x1e".join(values)
+
+
+def in_pages(items: Sequence[T], size: int) -> list[Sequence[T]]:
+    """Divide `items` into pages of at most `size`, each for one statement or transaction."""
+    return [items[start : start + size] for start in range(0, len(items), size)]
 
 
 # The driver makes several copies of a statement's parameters.

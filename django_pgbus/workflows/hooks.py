@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from django_pgbus.execution import scope
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import EndedJob, NewJob, Rescheduled
+from django_pgbus.postgres.values import in_pages
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
@@ -88,16 +89,14 @@ def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
     parent_chunks = [list(parents)]
     while parent_chunks:
         ids = children.of_parents(parent_chunks.pop())
-        for start in range(0, len(ids), operations.MAX_DISCARDS_PER_TRANSACTION):
-            chunk = ids[start : start + operations.MAX_DISCARDS_PER_TRANSACTION]
+        for chunk in in_pages(ids, operations.MAX_DISCARDS_PER_TRANSACTION):
             outcome = operations.cancel(chunk, force=force, children=False)
             count += len(outcome.settled) + len(outcome.marked)  # A running job is only marked with the request.
-            parent_chunks.append(chunk)
+            parent_chunks.append(list(chunk))
     return count
 
 
 def cancel_late(ids: Sequence[int]) -> int:
     """Cancel the children of a gather that has timed out, and their descendants. Locks: as `cancel_children()`."""
-    size = operations.MAX_DISCARDS_PER_TRANSACTION
-    outcomes = [operations.cancel(ids[start : start + size]) for start in range(0, len(ids), size)]
+    outcomes = map(operations.cancel, in_pages(ids, operations.MAX_DISCARDS_PER_TRANSACTION))
     return sum(len(outcome.settled) + len(outcome.marked) for outcome in outcomes)

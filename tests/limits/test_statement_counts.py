@@ -8,7 +8,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.concurrency.sql import FIND_PROMOTABLE
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.sql import FIND
+from django_pgbus.jobs.sql import FIND_MANY
 from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
 from tests.support.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute
@@ -52,7 +52,7 @@ def test_a_job_with_unreadable_constraints_still_frees_what_it_holds(task):
 
 
 @pytest.mark.parametrize(
-    ("task", "costly"), [(one, FIND_PROMOTABLE), (unique_or_none, FIND)], ids=["full", "duplicate"]
+    ("task", "costly"), [(one, FIND_PROMOTABLE), (unique_or_none, FIND_MANY)], ids=["full", "duplicate"]
 )
 def test_an_enqueue_for_a_taken_key_avoids_the_costly_lookup(task, costly):
     enqueue(task, "a")

@@ -7,6 +7,7 @@ from uuid import UUID
 
 import pytest
 from asgiref.sync import async_to_sync
+from django.db import transaction
 
 from django_pgbus import InvalidPayload, workflows
 from django_pgbus.formats.payload import decode_result
@@ -14,9 +15,9 @@ from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, stats
 from django_pgbus.workflows.models import WorkflowMessageId
 from tests.support.guards import outcome_of
-from tests.support.queueing import COMMITTED
+from tests.support.queueing import COMMITTED, state
 from tests.support.sessions import execute, sessions
-from tests.workflows.waiting import receives, result, run_next, unread
+from tests.workflows.waiting import receives, result, run_next, sleeper, unread
 
 
 @pytest.mark.parametrize(("value", "path"), [([object()], "value[0]"), ("x" * 2**24, "value")], ids=["type", "size"])
@@ -76,6 +77,17 @@ def test_an_id_is_kept_for_the_retention_and_as_long_as_its_message(settings, ex
         "SELECT extract(epoch FROM known.expires_at - sent_at) FROM pgbus_workflow_message_ids AS known, "
         "pgbus_workflow_messages"
     ) == [(kept,)]
+
+
+@COMMITTED
+@pytest.mark.parametrize("keys", ["abcde", "aaaaa"])
+def test_a_commit_wakes_a_job_for_every_message(monkeypatch, keys):
+    ids = [sleeper(receives, key) for key in keys]
+    monkeypatch.setattr(mailbox, "MAX_ROWS", 2)
+    with transaction.atomic():
+        for key in keys:
+            workflows.send(key)
+    assert {state(id) for id in ids} == {"ready"}
 
 
 @COMMITTED

@@ -33,7 +33,7 @@ from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.execution import endings, shortages, timeouts
 from django_pgbus.jobs import end
-from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, NewJob, Success
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import (
     DISK_FULL,
@@ -267,9 +267,7 @@ class Commit:
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
         if may_exist and self._was_sent(task_id):
             return
-        admission = sending.store(job, task_id)
-        if not isinstance(admission, Enqueued):
-            create.report_drop(job, admission)
+        create.report_drops([(job, sending.store(job, task_id))])
 
     def _was_sent(self, task_id: str) -> bool:
         # Celery ids can be reused. A job that this one has sent is newer than it.

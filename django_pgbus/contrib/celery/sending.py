@@ -210,7 +210,7 @@ def _refuse(job: NewJob, task_id: str, outcome: Any, backend: Any) -> None:
     """Raise the error of the converted task's rule that has refused a job, or mark the dropped id as revoked."""
     if outcome.raises:
         raise outcome.error(job.task)
-    create.report_drop(job, outcome)
+    create.report_drops([(job, outcome)])
     if not isinstance(backend, DisabledBackend) and backend.get_state(task_id) == "PENDING":
         backend.mark_as_revoked(task_id, str(outcome.error(job.task)))
 

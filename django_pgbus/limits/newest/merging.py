@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
 from typing import Final
 
 from django_pgbus.jobs import constraints
@@ -19,6 +18,7 @@ from django_pgbus.limits.newest.choosing import Chooser
 from django_pgbus.limits.newest.reading import Key
 from django_pgbus.limits.newest.replacing import replace_older
 from django_pgbus.postgres.idle_transactions import atomically
+from django_pgbus.postgres.values import in_pages
 
 MAX_ROWS_PER_SWEEP: Final = 10_000  # the delayed jobs that one sweep reads
 KEYS_PER_TRANSACTION: Final = 100
@@ -33,8 +33,7 @@ def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
     """
     chooser = Chooser(claimed=(), paused=set(), keeps_place=keeps_place)
     replaced_count = 0
-    remaining = iter(sorted(keys))
-    while some_keys := list(islice(remaining, KEYS_PER_TRANSACTION)):
+    for some_keys in in_pages(sorted(keys), KEYS_PER_TRANSACTION):
         pages = {key: page for key, page in reading.pages_of(some_keys).items() if chooser.merges(page.jobs)}
         if pages:
             result = atomically(partial(replace_older, pages, chooser))

@@ -8,7 +8,7 @@ only the claimed job, it takes one statement.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -200,17 +200,13 @@ def _successor_of(claimed: Delivery, row: Any) -> Delivery:
     return successor
 
 
-def promote(awaited_keys: Collection[str]) -> int:
+def promote(awaited_keys: Sequence[str]) -> int:
     """
     Move the jobs that are parked behind an older job to their queues if none is ahead any more, and return the count.
 
-    Locks: blocked_executions (skipping).
+    Pass one of `blocked_executions.pages_of_keys()`. Locks: blocked_executions (skipping).
     """
-    if not awaited_keys:
-        return 0
-    parked = sql.PARKED_TASKS.rows(
-        waits_for=WAITS_FOR, keys=texts(sorted(awaited_keys)), limit=blocked_executions.MAX_ROWS
-    )
+    parked = sql.PARKED_TASKS.rows(waits_for=WAITS_FOR, keys=texts(awaited_keys), limit=blocked_executions.MAX_ROWS)
     keys = {key for row in parked if (key := Key.of(row.task, constraints.parse_or_empty(row.constraints)))}
     if not keys:
         return 0
