@@ -30,7 +30,7 @@ MIN_SECRET_LENGTH: Final = 4  # Shorter secrets are not searched for, because th
 _MIN_LINE_LENGTH: Final = 12  # Lines of a multi-line secret that are this long are also masked separately.
 _PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
 _MAX_URL_DECODINGS: Final = 2  # A URL inside a query string is encoded twice.
-_EXCERPT_LENGTH: Final = 50_000  # the characters that are read at each end of a huge text
+_EXCERPT_LENGTH: Final = 30_000  # the characters that are kept at each end of a huge text
 # Any fragment as long as two pieces is recognized. A character has up to four bytes, and "%25C3" encodes one of them twice.
 _MAX_UNRECOGNIZED_LENGTH: Final = 2 * _PIECE_LENGTH * 4 * len("%25C3")
 
@@ -156,20 +156,17 @@ class Scrubber:
         return _BASE64.sub(mask, text)
 
 
-def is_huge(text: str) -> bool:
-    """Return whether `masked_excerpt()` leaves out the middle of this text."""
-    return len(text) > 2 * _EXCERPT_LENGTH
-
-
 def masked_excerpt(text: str, scrub: Callable[[str], str]) -> str:
     """Return `scrub(text)`, but only for the start and the end of a huge text, which would take long to mask."""
-    if not is_huge(text):
+    if len(text) <= 2 * _EXCERPT_LENGTH:
         return scrub(text)
-    # A secret that was cut in two may not be recognized, so drop what is next to the cut. Do that after masking, which
-    # can shrink the text before it to almost nothing.
-    start = scrub(text[:_EXCERPT_LENGTH])[:-_MAX_UNRECOGNIZED_LENGTH]
-    end = scrub(text[-_EXCERPT_LENGTH:])[_MAX_UNRECOGNIZED_LENGTH:]
-    return f"{start} ... {end}"
+    # A secret that was cut in two may be recognized only in a longer excerpt, so keep what both excerpts agree on.
+    lengths = (_EXCERPT_LENGTH, _EXCERPT_LENGTH + _MAX_UNRECOGNIZED_LENGTH)
+    start, longer_start = (scrub(text[:length]) for length in lengths)
+    end, longer_end = (scrub(text[-length:]) for length in lengths)
+    kept_start = _common_length(start, longer_start)
+    kept_end = _common_length(end[::-1], longer_end[::-1])
+    return f"{start[:kept_start]} ... {end[len(end) - kept_end :]}"
 
 
 def strings_in(value: Any) -> Iterator[str]:

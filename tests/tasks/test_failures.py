@@ -94,6 +94,18 @@ def test_a_huge_message_is_neither_formatted_nor_logged_whole(shape):
     assert len("".join(traceback.format_exception(failure.exc_info))) < MAX_TRACEBACK_BYTES
 
 
+def test_error_trackers_get_the_original_of_an_error_that_quotes_a_whole_page():
+    error = caught(ValueError("<p>Bad gateway</p>" * 20_000))
+    assert describe(error).exc_info is error
+
+
+def test_the_words_around_a_huge_secret_are_kept():
+    document = "".join(uuid.uuid4().hex for _ in range(5000))
+    error = caught(ValueError(f"Cannot parse {document}: bad header"))
+    text = describe(error, scrub=scrubbing.Scrubber([document])).traceback
+    assert f"ValueError: Cannot parse {MASK} ... {MASK}: bad header" in text
+
+
 def test_only_the_ends_of_a_huge_message_are_masked():
     lengths = []
 
