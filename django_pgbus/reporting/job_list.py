@@ -127,8 +127,8 @@ def key_users(text: str, limit: int) -> KeyUsers:
     key = secret_keys.resolve(text)
     users = stats.at_key(key, limit)
     if key == text and users.jobs:  # The text is no encrypted reference, so it may be a guess.
-        name = key_masking.names_of(users.jobs).get(stored(key), "")
-        if keys.confirms_guess(key, name):
+        names = key_masking.names_of(users.jobs)
+        if any(keys.confirms_guess(key, names.get(form, "")) for form in (key, stored(key))):
             return KeyUsers()
     return users
 

@@ -94,10 +94,11 @@ def test_the_reference_of_a_key_lists_counts_exports_and_cancels_the_same_jobs(k
     assert set(Archived.objects.values_list("id", flat=True)) == set(jobs)
 
 
-def test_the_hash_of_a_secret_key_confirms_no_guess():
+def test_the_hash_of_a_secret_key_confirms_no_guess(admin_client):
     call.enqueue(LONG)
     call.enqueue(LONG)
     assert not search.find(JobFilter(text=stored(LONG))).jobs
+    assert not ids(admin_client.get(url("message", q=stored(LONG))))
 
 
 @pytest.mark.parametrize("text", [f"{__name__}.send_notice", "SEND_NOTICE"])
