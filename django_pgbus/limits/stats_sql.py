@@ -82,9 +82,11 @@ STOPPED = Statement(
 # List the tasks of the dead letters that halt keys.
 HALTING_TASKS = Statement(
     sql=f"""
-    SELECT DISTINCT (SELECT task FROM pgbus_dead_letters WHERE id = halted.message_id) AS task
+    SELECT letter.task, min(letter.died_at) AS since
     FROM ({_HALTED}) AS halted
-    ORDER BY task
+    CROSS JOIN LATERAL (SELECT task, died_at FROM pgbus_dead_letters WHERE id = halted.message_id OFFSET 0) AS letter
+    GROUP BY letter.task
+    ORDER BY letter.task
     """
 )
 

@@ -5,21 +5,24 @@ from __future__ import annotations
 import html
 import json
 import re
+from datetime import timedelta
 
 import pytest
 from django.contrib.admin.models import LogEntry
 from django.contrib.auth.models import Permission
 from django.urls import reverse
+from django.utils import timezone
 
 from django_pgbus import Limit, circuit_breaker, set_concurrency_limit, set_rate_limit, task
 from django_pgbus.exceptions import TryLater
 from django_pgbus.limits import stats
-from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaphore, Slot
+from django_pgbus.models import BlockedExecution, DeadLetter, LimitOverride, Message, Semaphore, Slot
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks.masking import MASK
 from tests.admin.key_tasks import TOKEN, secretive
 from tests.observability.mcp.asking import ask
+from tests.support.factories import DeadLetterFactory
 from tests.support.locks_page import address, limited, page_context
 from tests.support.markup import listed_ids
 from tests.support.queueing import claim_one, dead_letter
@@ -104,6 +107,18 @@ def test_status_names_one_repair_for_many_halted_keys():
     for command in re.findall(r"pgbus (retry [^;)]+)", problem.action):
         assert pgbus(*command.split(), "--yes").code == 0
     assert (halted_problems(), Message.objects.count()) == ([], 6)
+
+
+def test_the_repair_for_many_halted_keys_spares_older_dead_letters():
+    # The later jobs of its key have run, so a retry would run it out of order.
+    overtaken = DeadLetterFactory(task=push.module_path, died_at=timezone.now() - timedelta(hours=1))
+    for key in "abcd":
+        push.enqueue(key)
+        dead_letter(claim_one(worker=UNREGISTERED_WORKER))
+
+    (command,) = re.findall(r"pgbus (retry [^;)]+)", halted_problems()[0].action)
+    pgbus(*command.split(), "--yes")
+    assert list(DeadLetter.objects.values_list("pk", flat=True)) == [overtaken.pk]
 
 
 def test_status_masks_a_halted_key():

@@ -10,9 +10,9 @@ A lock is *stuck* if its jobs have been parked for `STUCK_AFTER`, and it has not
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from django.utils.translation import gettext, ngettext
@@ -48,7 +48,7 @@ class HaltedKeys:
 
     listed: Sequence[StoppedKey]
     total: Count
-    tasks: Sequence[str] = ()  # those of all the dead letters; only read if some keys are not listed
+    tasks: Mapping[str, datetime] | None = None  # from `halting_tasks()`; only read if some keys are not listed
 
 
 def stuck_keys() -> list[StuckKey]:
@@ -107,13 +107,13 @@ def halted_keys(total: Count) -> HaltedKeys:
     keys = [key for key in stopped_keys(None, MAX_LISTED_NAMES) if key.job]  # The others are paused.
     masked_names = names_of([key.job for key in keys if key.job])
     listed = [replace(key, name=masked_names.get(key.key, key.name)) for key in keys]
-    return HaltedKeys(listed, total, halting_tasks() if total.number > MAX_LISTED_NAMES else ())
+    return HaltedKeys(listed, total, halting_tasks() if total.number > MAX_LISTED_NAMES else None)
 
 
 def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
     """Yield a problem for each halted key, or one for all if there are many."""
     if halted.tasks:
-        yield _many_halted_keys_problem(halted)
+        yield _many_halted_keys_problem(halted, halted.tasks)
         return
     for key in halted.listed:
         action = gettext("Fix the cause, then retry it (pgbus retry %(job)s) or cancel it (pgbus cancel %(job)s).")
@@ -127,13 +127,17 @@ def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
         )
 
 
-def _many_halted_keys_problem(halted: HaltedKeys) -> Problem:
+def _many_halted_keys_problem(halted: HaltedKeys, tasks: Mapping[str, datetime]) -> Problem:
     cause = ngettext(
         "%(number)s key is halted by a dead letter, and its jobs wait.",
         "%(number)s keys are halted by dead letters, and their jobs wait.",
         halted.total.number,
     ) % {"number": formatting.count(halted.total)}
-    commands = "; ".join(f"pgbus retry --task {shlex.quote(task)}" for task in halted.tasks)
+    # An older dead letter halts nothing. The later jobs of its key have run, so a retry would run it out of order.
+    commands = "; ".join(
+        f"pgbus retry --task {shlex.quote(task)} --since {since.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        for task, since in tasks.items()
+    )
     return Problem(
         code="halted_keys",
         subject=list_names([key.label for key in halted.listed], halted.total.number),
