@@ -7,6 +7,7 @@ import shlex
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from types import ModuleType, SimpleNamespace
 from unittest import mock
 
@@ -19,7 +20,7 @@ from django_pgbus import GiveUp, Snooze, publish, set_rate_limit, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, EntryException, Subscription
-from django_pgbus.streams import groups
+from django_pgbus.streams import exceptions, groups
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.support.consumer_groups import as_module_level
@@ -97,38 +98,19 @@ def own_pid():
 
 
 @pytest.fixture
-def webhooks(paste):
-    receipt = {"webhook_id": models.TextField(unique=True)}
-    shop = paste("streams", "webhooks", Receipt=receipt, Order={"status": models.TextField()})
+def ordered(paste):
+    shop = paste("streams", "order", Order={"status": models.TextField()})
     shop.payments.ensure()
     return shop
 
 
-@pytest.mark.parametrize("first_fails", [False, True])
-def test_simultaneous_repeats_of_a_webhook_are_stored_once(webhooks, in_background, first_fails):
-    body = {"id": "evt_1", "order": 1, "status": "paid"}
-    with transaction.atomic():
-        webhooks.accept_payment(body)
-        repeat = in_background(webhooks.accept_payment, body)
-        until(lambda: is_blocking(own_pid()))
-        transaction.set_rollback(first_fails)
-    repeat.result()
-    assert [entry.payload for entry in webhooks.payments.read()] == [body]
-
-
-def test_a_failed_append_leaves_no_receipt(webhooks):
-    with mock.patch.object(type(webhooks.payments), "append", side_effect=OSError), pytest.raises(OSError):
-        webhooks.accept_payment({"id": "evt_1"})
-    assert not webhooks.Receipt.objects.exists()
-
-
-def test_webhooks_apply_once_and_in_order_despite_repeats_and_failures(webhooks, settings):
+def test_statuses_apply_once_and_in_order_despite_failures(ordered, settings):
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "BACKOFF_BASE": 0, "MAX_ATTEMPTS": 2}
-    committed = {webhooks.Order.objects.create().pk: [] for _ in range(40)}
+    committed = {ordered.Order.objects.create().pk: [] for _ in range(40)}
     statuses = ["authorized", "paid", "refunded"]
     failures = [RuntimeError("after the write") for _ in range(3)]
 
-    @receiver(models.signals.post_save, sender=webhooks.Order)
+    @receiver(models.signals.post_save, sender=ordered.Order)
     def record(instance, **kwargs):
         transaction.on_commit(lambda: committed[instance.pk].append((written, instance.status)))
         [(written,)] = execute("SELECT clock_timestamp()")  # Hooks of different workers can run in either order.
@@ -136,12 +118,12 @@ def test_webhooks_apply_once_and_in_order_despite_repeats_and_failures(webhooks,
             raise failures.pop()
 
     for order in committed:  # The backlog spans two ranges, and its third entry could overtake the failing one.
-        for status in [*statuses, "paid"]:
-            webhooks.accept_payment({"id": f"{order}-{status}", "order": order, "status": status})
+        for status in statuses:
+            ordered.payments.append({"order": order, "status": status})
     with a_stream_worker(), a_stream_worker():
         until(EntryException.objects.filter(status="dead").exists)  # The failures outlast the entry's attempts.
         assert pgbus("retry", "--stream", "payments/status", "--yes").code == 0
-        until(lambda: committed[1] and not webhooks.payments.lag("status").entries)
+        until(lambda: committed[1] and not ordered.payments.lag("status").entries)
     assert not failures
     for writes in committed.values():
         assert [status for _, status in sorted(writes)] == statuses
@@ -150,21 +132,21 @@ def test_webhooks_apply_once_and_in_order_despite_repeats_and_failures(webhooks,
 @pytest.mark.parametrize(
     ("verb", "expected"), [("retry", ["authorized", "paid", "refunded"]), ("cancel", ["paid", "refunded"])]
 )
-def test_the_commands_repair_a_blocked_key(webhooks, settings, verb, expected):
+def test_the_commands_repair_a_blocked_key(ordered, settings, verb, expected):
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "BACKOFF_BASE": 300}
     (block,) = (block for block in blocks_of("guides/streams.md") if block.mark == "need: repair")
     (command,) = (line.partition(" pgbus ")[2] for line in block.text.splitlines() if f" pgbus {verb} " in line)
     for status in ("authorized", "paid", "refunded"):
-        webhooks.accept_payment({"id": status, "order": 7, "status": status})
+        ordered.payments.append({"order": 7, "status": status})
     written = []
 
     with a_stream_worker():
         until(lambda: EntryException.objects.count() == 3)  # The order is missing: one has failed, and two wait.
         until(lambda: "blocked by entry" in pgbus("status").out)
         assert "DoesNotExist" in pgbus("errors", "--stream", "payments/status").out
-        webhooks.Order.objects.create(pk=7)
+        ordered.Order.objects.create(pk=7)
 
-        @receiver(models.signals.post_save, sender=webhooks.Order)
+        @receiver(models.signals.post_save, sender=ordered.Order)
         def record(instance, **kwargs):
             written.append(instance.status)
 
@@ -235,6 +217,47 @@ def test_a_call_that_read_before_a_rebuild_is_rolled_back(totals):
         totals.rebuild_totals()
         is_rebuilt.set()
         assert final_totals(totals) == [101, 100, 100, 100, 100]
+
+
+@pytest.fixture
+def report(paste, totals, monkeypatch):
+    """Return a function that runs the report up to a position, and returns its result, or None if it has to wait."""
+    totals.Total.objects.update(cents=100)
+    monkeypatch.setitem(sys.modules, f"{APP}.streams", totals)
+    shop = paste("streams", "report")
+
+    def run(position):
+        with suppress(Snooze):
+            return shop.report_sales.call(position)
+
+    return run
+
+
+@pytest.mark.parametrize(("repair", "expected"), [(exceptions.redrive, 502), (exceptions.discard, 501)])
+def test_a_report_waits_for_a_dead_letter_although_the_lag_is_0(totals, report, repair, expected):
+    earlier = totals.sales.append({"customer": 0, "cents": 1})
+    assert report(earlier) is None
+    consume_stream(totals.sales)
+    position = totals.sales.append({"customer": 1, "cents": 1})
+    with mock.patch.object(totals.Total, "save", side_effect=GiveUp):
+        consume_stream(totals.sales, raise_failures=False)
+    assert not totals.sales.lag("totals").entries
+    assert (report(earlier), report(position)) == (501, None)
+
+    repair([EntryException.objects.get(status="dead").id])
+    assert report(position) in (None, expected)
+    consume_stream(totals.sales)
+    assert report(position) == expected
+
+
+@pytest.mark.parametrize(("rolls_back", "expected"), [(False, 501), (True, 500)])
+def test_a_report_waits_for_an_open_append(totals, report, in_background, rolls_back, expected):
+    with a_stream_worker():
+        with transaction.atomic():
+            position = totals.sales.append({"customer": 0, "cents": 1})
+            assert in_background(lambda: report(totals.sales.head())).result() is None
+            transaction.set_rollback(rolls_back)
+        assert until(lambda: report(position)) == expected
 
 
 def test_the_service_is_called_at_its_rate_and_again_after_a_refusal(paste):

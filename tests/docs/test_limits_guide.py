@@ -11,12 +11,10 @@ from unittest import mock
 import pytest
 from django.apps.registry import Apps
 from django.db import connection, models
-from django.dispatch import receiver
 
-from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import BlockedExecution, Message
-from django_pgbus.testing import deliver_published, run_enqueued
+from django_pgbus.testing import run_enqueued
 from tests.support.pages import blocks_of
 from tests.support.running import a_worker, run_burst
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -61,7 +59,7 @@ def hanging(client_method):
     calls = []
     released = threading.Event()
 
-    def hang(*args):
+    def hang(*args, **kwargs):
         calls.append(args)
         assert released.wait(TIMEOUT_SECONDS)
 
@@ -121,6 +119,17 @@ def test_the_gateway_gets_four_calls_at_once(paste):
     assert sorted(calls) == [(order,) for order in range(6)]
 
 
+def test_one_sellers_backlog_leaves_two_slots_to_the_others(paste):
+    shop = paste("seller")
+    payouts = [(seller, number) for number, seller in enumerate([1, 1, 1, 1, 1, 2, 3, 4])]
+    for payout in payouts:
+        shop.pay_seller.enqueue(*payout)
+    with hanging(shop.gateway.pay) as calls:
+        until(lambda: len(calls) >= 3 and BlockedExecution.objects.count() == 5)
+        assert sorted(seller for seller, _ in calls) == [1, 2, 3]
+    assert sorted(calls) == payouts
+
+
 def test_twelve_saves_during_a_run_cause_one_more_that_sees_the_last(paste):
     shop = paste("reindex", "Product", name=models.TextField())
     product = shop.Product.objects.create(name="first")
@@ -132,21 +141,3 @@ def test_twelve_saves_during_a_run_cause_one_more_that_sees_the_last(paste):
         until(lambda: Message.objects.count() == 1 and BlockedExecution.objects.count() == 1)
         assert len(calls) == 1
     assert calls == [(product.pk, "first"), (product.pk, "save 12")]
-
-
-def test_a_webhook_is_recorded_once_despite_repeats_and_a_failed_run(paste):
-    shop = paste("webhook", "Refund", amount=models.IntegerField())
-    subscriptions.declare()
-    failures = [RuntimeError("after the write")]
-
-    @receiver(models.signals.post_save, sender=shop.Refund)
-    def fail_once(**kwargs):
-        if failures:
-            raise failures.pop()
-
-    for _ in range(2):
-        for number in (1, 1, 2):
-            shop.accept_refund({"id": f"evt_{number}", "amount": number})
-        deliver_published(include_delayed=True, raise_failures=False)
-    assert not failures
-    assert sorted(refund.amount for refund in shop.Refund.objects.all()) == [1, 2]

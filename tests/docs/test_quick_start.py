@@ -72,7 +72,7 @@ class Project:
             text = text.replace("/path/to/django-pgbus", shlex.quote(str(ROOT))).replace(
                 "runworker", "runworker --burst"
             )
-            for command in re.findall(r"^\$ (.*)", text, re.MULTILINE):
+            for command in re.findall(r"^\$ (.*)", text.replace(" && ", "\n$ "), re.MULTILINE):
                 if self.has_venv or not command.startswith("pip "):
                     output += self.run(command)
         return output
@@ -105,7 +105,9 @@ def test_the_examples_run_without_a_warning(project):
         project.run(enqueue)
     assert project.run("python manage.py runworker --burst").count("Shipping order 7") == 1
 
-    assert project.paste("Streams").count("Booking 1250 cents") == 1
+    project.paste("Streams")
+    print_cents = "python manage.py shell -v0 -c 'print(Account.objects.get(pk=7).cents)'"
+    assert project.run(print_cents).strip() == "1250"
 
 
 def test_the_queries_of_the_core_page_return_what_it_shows(configured):

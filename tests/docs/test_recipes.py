@@ -33,6 +33,15 @@ class Upload(models.Model):
     file = models.FileField()
     status = models.TextField()
     job = models.TextField()
+
+class Seller(models.Model):
+    cents = models.IntegerField(default=0)
+
+class Payout(models.Model):
+    reference = models.TextField(unique=True)
+    status = models.TextField(default="pending")
+    cents = models.IntegerField()
+    seller = models.ForeignKey(Seller, models.CASCADE)
 """
 TESTS = r"""
 import hmac
@@ -44,17 +53,29 @@ from django.contrib.auth.models import User
 from django.contrib.sessions.models import Session
 from django.core import mail
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.db import transaction
 from django.test import RequestFactory, TestCase, TransactionTestCase
 from django.utils import timezone
 from post_office.models import Email
 
 import settings
 from blog import tasks, views
-from blog.models import Post, Upload
-from django_pgbus import cancel, get_progress, uniqueness
+from blog.clients import gateway
+from blog.handlers import update_payout
+from blog.models import Payout, Post, Seller, Upload
+from django_pgbus import Event, cancel, get_progress, publish, uniqueness
+from django_pgbus.models import ProcessedEvent
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.sessions import sessions
 from tests.support.waiting import TIMEOUT_SECONDS
+
+def a_payout():
+    return Payout.objects.create(reference="po_1", cents=500, seller=Seller.objects.create())
+
+def send_webhook(id, *, more=b"null", secret=b"test"):
+    body = b'{"id": "%s", "payout": "po_1", "more": %s}' % (id, more)
+    headers = {"X-Signature": hmac.new(secret, body, "sha256").hexdigest()}
+    return views.payout_webhook(RequestFactory().post("/", body, "application/json", headers=headers)).status_code
 
 class Recipes(TestCase):
     def test_command(self):
@@ -68,23 +89,41 @@ class Recipes(TestCase):
         run_enqueued()
         self.assertEqual([message.to for message in mail.outbox], [["reader@example.com"]])
 
-    def test_webhook(self):
-        for id, secret, status in [(1, b"test", 202), (1, b"test", 202), (2, b"test", 202), (3, b"wrong", 403)]:
-            body = b'{"id": "evt_%d", "title": "%d"}' % (id, id)
-            headers = {"X-Signature": hmac.new(secret, body, "sha256").hexdigest()}
-            request = RequestFactory().post("/", body, "application/json", headers=headers)
-            self.assertEqual(views.cms_webhook(request).status_code, status)
+    def test_webhook_twice_late_and_out_of_order(self):
+        payout = a_payout()
+        gateway.payout_status = mock.Mock(return_value="failed")
+        for id in (b"failed", b"failed", b"paid"):
+            self.assertEqual(send_webhook(id), 202)
+        self.assertEqual(send_webhook(b"forged", secret=b"wrong"), 403)
         deliver_published()
-        self.assertCountEqual([post.title for post in Post.objects.all()], ["1", "2"])
+        self.assertEqual(gateway.payout_status.call_count, 2)
+
+        ProcessedEvent.objects.all().delete()  # as after IDEMPOTENCY_TTL
+        send_webhook(b"failed")
+        deliver_published()
+        payout.refresh_from_db()
+        self.assertEqual((payout.status, payout.seller.cents), ("failed", 500))
+
+    def test_webhook_during_an_outage(self):
+        a_payout()
+        gateway.payout_status = mock.Mock(side_effect=[*[ConnectionError] * 19, "paid"])
+        send_webhook(b"paid")
+        deliver_published(include_delayed=True, raise_failures=False)
+        self.assertEqual(Payout.objects.get().status, "paid")
+
+    def test_webhook_before_the_payout_is_saved(self):
+        gateway.payout_status = mock.Mock(return_value="paid")
+        send_webhook(b"paid")
+        deliver_published(raise_failures=False)
+        a_payout()
+        deliver_published(include_delayed=True)
+        self.assertEqual(Payout.objects.get().status, "paid")
 
     def test_webhook_with_values_that_postgresql_cannot_store(self):
-        for text in (rb"\ud83d", rb"\ud83e", rb"\u0000", b""):
-            body = b'{"id": "evt%s", "title": "%s", "more": [{"key%s": 1e999}]}' % (text, text, text)
-            headers = {"X-Signature": hmac.new(b"test", body, "sha256").hexdigest()}
-            request = RequestFactory().post("/", body, "application/json", headers=headers)
-            self.assertEqual(views.cms_webhook(request).status_code, 202)
-        deliver_published()
-        self.assertEqual(Post.objects.count(), 4)
+        for text in (rb"\ud83d", rb"\u0000"):
+            more = b'[{"key%s": "%s"}, 1e999]' % (text, text)
+            self.assertEqual(send_webhook(b"paid", more=more), 202)
+            self.assertEqual(publish("payouts.changed", more.decode()), 1)
 
     def test_upload(self):
         for content in (b"\xef\xbb\xbfOne\r\n\r\nTwo\r\n", b"\xff", b"Cancelled"):
@@ -165,6 +204,19 @@ class TwoConnections(TransactionTestCase):
             running.result(TIMEOUT_SECONDS)
         self.assertEqual(Post.objects.get().title, "Kept")
 
+    def test_a_webhook_asks_the_provider_only_after_the_earlier_one_has_committed(self):
+        a_payout()
+        gateway.payout_status = mock.Mock(return_value="failed")
+        send_webhook(b"failed")
+        with sessions() as worker:
+            with transaction.atomic():
+                update_payout(Event(topic="payouts.changed", payload={"payout": "po_1"}))
+                running = worker.begin(deliver_published)
+                worker.wait_until_blocked()
+                self.assertEqual(gateway.payout_status.call_count, 1)
+            running.result(TIMEOUT_SECONDS)
+        self.assertEqual((gateway.payout_status.call_count, Seller.objects.get().cents), (2, 500))
+
 class PostOffice(TransactionTestCase):  # Its command closes the connection.
     def test_only_mail_to_admins_skips_the_queue(self):
         name = "MAILERS" if hasattr(settings, "MAILERS") else "EMAIL_BACKEND"  # Django's test runner replaces it.
@@ -185,6 +237,7 @@ def test_the_recipes_pass_their_tests(tmp_path):
     database = {name: connection.settings_dict[name] for name in ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT")}
     database["TEST"] = {"NAME": f"test_recipes_{os.getpid()}", "MIGRATE": False}
     files = defaultdict(str, {"blog/__init__.py": "", "blog/models.py": MODELS, "blog/tests.py": TESTS})
+    files["blog/clients.py"] = "from unittest.mock import Mock\ngateway = Mock()"
     for block in blocks_of("guides/recipes.md"):
         files[block.mark.removeprefix("file: ")] += block.text
     files["settings.py"] += f"{SETTINGS}DATABASES = {{'default': {database!r}}}"
@@ -197,4 +250,4 @@ def test_the_recipes_pass_their_tests(tmp_path):
     command = [sys.executable, "-m", "django", "test", "--noinput"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Ran 12 tests" in done.stderr
+    assert "Ran 15 tests" in done.stderr
