@@ -12,7 +12,7 @@ import pytest
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from tools.benchmarks.latency_relay import HOST, LatencyRelay
 from tools.benchmarks.server import Server
-from tools.benchmarks.trip_counter import ABSENT_STANDBY, counted
+from tools.benchmarks.trip_counter import counted
 
 
 @contextlib.contextmanager
@@ -50,24 +50,18 @@ def test_latency_relay_holds_requests_unless_the_latency_is_suspended():
 
 
 @pytest.mark.release
-def test_trip_counter_counts_only_durable_commits():
+def test_trip_counter_counts_each_trip_that_ends_a_transaction():
     try:
         find_binaries()
     except EmbeddedPostgresError as error:
         pytest.skip(str(error))
-    commits = {
-        "CREATE TABLE t (n int)": 1,
-        "SELECT pg_sleep(0.02)": 0,
-        "NOTIFY channel": 0,
-        "SET LOCAL synchronous_commit = off; INSERT INTO t VALUES (1)": 0,
-        "BEGIN; INSERT INTO t VALUES (1); COMMIT; INSERT INTO t VALUES (2)": 2,
-    }
+    ended = {"CREATE TABLE t (n int)": 1, "SELECT 1": 1, "BEGIN": 0, "INSERT INTO t VALUES (1)": 0, "COMMIT": 1}
     with (
-        contextlib.closing(Server.embedded(**ABSENT_STANDBY)) as server,
+        contextlib.closing(Server.embedded()) as server,
         server.fresh("empty", lambda database: None) as direct,
         counted(server, direct) as (database, trips),
         database.connect(application_name="caller") as connection,
     ):
-        for message in commits:
+        for message in ended:
             connection.execute(message)
-    assert [(trip.application, trip.commits) for trip in trips] == [("caller", count) for count in commits.values()]
+    assert [(trip.application, trip.transactions) for trip in trips] == [("caller", count) for count in ended.values()]

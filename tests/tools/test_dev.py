@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -74,16 +75,36 @@ def test_run_starts_python_with_the_package():
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs):
-    # One call, so that both benchmarks share the server and its migrated template.
-    options = ("--runs=1", "--seconds=0.2", "--jobs=1000", "--parts=paced,claim")
-    parts = dev_json("bench", "all", "--only=streams,schedules", *options)["parts"]
-    streams, schedules = parts["streams"], parts["schedules"]
+def test_bench_streams_handles_every_entry_once(postgres_programs):
+    streams = dev_json("bench", "streams", "--runs=1", "--seconds=0.2", "--parts=paced")
     assert streams["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
     assert streams["median"]["paced_rate"] > 0
-    assert streams["median"]["claim_1"] > 0
-    assert schedules["checks"] == {"lost": 0, "doubled": 0}
-    assert min(schedules["median"][name] for name in ("plain_s", "unique_s", "enqueue_p99_ms")) > 0
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_calls_measures_every_row(postgres_programs):
+    result = dev_json("bench", "calls", "--runs=1", "--small=1", "--large=1")
+    assert result["checks"] == {"failed_rows": 0}
+    rows = result["runs"][0]["this"]
+    assert {"run_enqueued() plain, 1", "first enqueue() plain, 1", "MCP health, 1"} <= set(rows)
+    assert [name for name, figures in rows.items() if min(figures.values()) <= 0] == []
+    assert (rows["create(), 1"]["statements"], rows["create() in atomic, 1"]["statements"]) == (1, 3)
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_calls_compares_checkouts_and_fails_a_row_that_does_no_work(postgres_programs, tmp_path):
+    package = shutil.copytree(ROOT / "django_pgbus", tmp_path / "django_pgbus")
+    with (package / "tasks" / "lifecycle.py").open("a") as module:
+        module.write("\n\ndef run_now(ids): ...\n")
+    options = ("--runs=2", "--small=2", "--large=3", "--parts=run_now(),discard_dead()", f"--baseline={tmp_path}")
+    result = json.loads(dev("bench", "calls", *options, "--json", code=1).splitlines()[-1])
+    assert result["checks"] == {"failed_rows": 1}
+    compared = {name for name, ratio in result["ratios"].items() if name.endswith("vs baseline") and ratio}
+    assert compared == {f"{row}, {items} vs baseline" for row in ("discard_dead()", "move many") for items in (2, 3)}
+    assert result["ratios"]["run_now(), 3 vs floor"] > 0
 
 
 @pytest.mark.release
@@ -102,7 +123,7 @@ def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_pr
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_bench_measures_the_cost_of_an_enqueue_a_network_and_a_start(postgres_programs):
-    options = ("--runs=1", "--jobs=2", "--parts=cpu,kinds")
+    options = ("--runs=1", "--jobs=2", "--parts=kinds")
     parts = dev_json("bench", "all", "--only=enqueue,network,startup", *options)["parts"]
     assert parts["enqueue"]["checks"] == {"wrongly_parked": 0}
     assert parts["network"]["checks"] == {"doubled": 0, "failed": 0}
@@ -120,7 +141,7 @@ def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_prog
     assert result["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0}
     for system in ("transport", "transport_kept"):
         assert min(result["median"][f"{system}_{name}"] for name in ("20_cpu_ms", "drain")) > 0
-    assert {goal["met"] for goal in result["goals"].values()} == {None}
+    assert result["ratios"]["transport_drain_vs_redis"] is None
 
 
 @pytest.mark.release
@@ -142,11 +163,10 @@ def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_pr
 def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs, parts):
     result = dev_json("bench", "options", "--runs=1", "--jobs=50", f"--parts={parts}")
     assert result["checks"] == {"doubled": 0, "failed": 0, "lost": 0}
-    measured = {name: goal["reached"] for name, goal in result["goals"].items() if goal["met"] is not None}
-    assert set(measured) == ({f"P13.{parts}"} if parts else set(result["goals"]))
-    for name, ratio in measured.items():
-        part = name.removeprefix("P13.")
-        baseline = {"ordered": "limit_1", "lone_tenant": "waiting"}.get(part, "plain")
+    assert len(result["ratios"]) == (1 if parts else 7)
+    for name, ratio in result["ratios"].items():
+        part, baseline = name.split("_vs_")
+        assert baseline == {"ordered": "limit_1", "lone_tenant": "waiting"}.get(part, "plain")
         assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
 
 
@@ -216,24 +236,6 @@ def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
 
 @pytest.mark.release
 @pytest.mark.timeout(300)
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
-def test_bench_shop_splits_the_cpu_time_of_the_sample_orders(postgres_programs):
-    result = dev_json("bench", "shop", "--runs=1", "--jobs=10")
-    assert result["checks"] == {"unpaid": 0}
-    for owner in ("shop", "package", "sessions"):
-        assert min(result["median"][f"{owner}_{name}"] for name in ("worker_ms", "server_ms", "statements")) > 0
-
-
-@pytest.mark.release
-@pytest.mark.timeout(300)
-def test_bench_growth_and_trips_measure_every_goal(postgres_programs):
-    result = dev_json("bench", "all", "--only=growth,trips", "--seconds=0.3", "--jobs=3")
-    assert min(goal["reached"] for goal in result["goals"].values()) > 0
-    assert result["parts"]["growth"]["median"]["rate_keys"] == 3
-
-
-@pytest.mark.release
-@pytest.mark.timeout(300)
 def test_bench_network_reaches_each_database_through_the_relay(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=50", "--json")
     median = json.loads(dev("bench", "network", *options, BENCH_PEERS="").splitlines()[-1])["median"]
@@ -246,7 +248,7 @@ def test_bench_network_reaches_each_database_through_the_relay(postgres_programs
 @pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_live_delivers_each_entry_once_across_reconnects(postgres_programs):
-    # So short a run can miss the goals for statements and buffers by timing alone, and then exits with 1.
+    # So short a run can exceed the limits for statements and buffers by timing alone, and then exits with 1.
     output = dev("bench", "live", "--runs=1", "--seconds=2", "--jobs=30", "--json", code=(0, 1))
     result = json.loads(output.splitlines()[-1])
     del result["checks"]["more_database_work"]

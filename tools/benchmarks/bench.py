@@ -1,30 +1,24 @@
-"""What every benchmark gets: the server, the counters, the systems, and what was asked for."""
+"""What every benchmark gets: the server, the counters, and what was asked for."""
 
 from __future__ import annotations
 
 import contextlib
-import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
-
-import psycopg
 
 from tools.benchmarks import machine
 from tools.benchmarks.counters import Counters
 from tools.benchmarks.noise import MUCH, Noise
-from tools.benchmarks.redis import Redis
-from tools.benchmarks.server import Database, Server, Store
-from tools.benchmarks.systems import OURS, System, peer
+from tools.benchmarks.server import Database, Server
+from tools.benchmarks.systems import OURS
 
 T = TypeVar("T")
 CALM: Final = 8  # seconds without others, one after the other
 MOST_TRIES: Final = 4  # runs for each that is wanted
-SOME: Final = 3  # runs of what takes long and is no goal: peers at depth, parts of the streams
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,14 +30,11 @@ class Bench:
     counters: Counters
     runs: int
     jobs: int | None
-    rows: int
     seconds: float | None
-    peers: tuple[str, ...]
     parts: tuple[str, ...] = ()  # empty means the default
-    orders: Path | None = None  # the order file of `shop`
-    baseline: Path | None = None  # another checkout that `shop` measures too
+    baseline: Path | None = None  # another checkout that `calls` measures too
+    sizes: tuple[int, int]  # of `calls`
     versions: dict[str, str] = field(default_factory=dict)
-    redis: Redis = field(default_factory=Redis)
     failed: dict[str, str] = field(default_factory=dict)  # peers that could not be measured, and why
     calm: float = 0.0  # minutes to wait for it, before each run
     noise: list[float] = field(default_factory=list)  # of each run: the share of the processors that others used
@@ -75,53 +66,12 @@ class Bench:
         while time.monotonic() < deadline and any(machine.busy() > MUCH for _ in range(CALM)):
             time.sleep(1.0)
 
-    @property
-    def counted(self) -> int:
-        """Return how many runs before this one count."""
-        return sum(noise <= MUCH for noise in self.noise) if self.calm else len(self.noise)
+    def fresh(self) -> contextlib.AbstractContextManager[Database]:
+        """Make a database with empty tables, for the length of a block."""
+        return self.server.fresh(OURS.name, self.install)
 
-    @property
-    def early(self) -> bool:
-        """Return whether this is one of the first runs, for what needs no more of them."""
-        return self.counted < SOME
-
-    def systems(self) -> list[System]:
-        """Return ours and the peers that are here."""
-        return [OURS, *self.beside()]
-
-    def beside(self) -> list[System]:
-        """Return the peers that are here."""
-        return [found for name in self.peers if (found := peer(name))]
-
-    @contextlib.contextmanager
-    def fresh(self, system: System) -> Iterator[Store]:
-        """Make an empty store for a system, with its tables, for the length of a block."""
-        if system.in_redis:
-            with self.redis.fresh() as keys:
-                self.install(system, keys)
-                yield keys
-        else:
-            with self.server.fresh(system.name, partial(self.install, system)) as database:
-                yield database
-
-    @contextlib.contextmanager
-    def sparing(self, system: System) -> Iterator[None]:
-        """Let a peer fail without the others: what it was to tell is missing then, and why is told."""
-        try:
-            yield
-        except (RuntimeError, subprocess.TimeoutExpired, psycopg.Error) as error:
-            if system is OURS:
-                raise
-            self.failed[system.name] = str(error)[:2000]
-            print(f"\n{system.name} failed: {error}", file=sys.stderr, flush=True)
-
-    def install(self, system: System, store: Store) -> None:
-        """Make the tables of a system and note its version."""
-        self.versions[system.name] = str(system.run(self.counters, store, "install"))
-
-    def install_ours(self, database: Database) -> None:
-        """Make our tables."""
-        self.install(OURS, database)
+    def install(self, database: Database) -> None:
+        self.versions[OURS.name] = str(OURS.run(self.counters, database, "install"))
 
     def settings(self, **more: Any) -> dict[str, Any]:
         """Return what a reader must know to judge the figures; asked for at the end."""
@@ -132,6 +82,5 @@ class Bench:
             "others_used": self.noise,
             "versions": self.versions,
             "postgres": self.server.describe(),
-            **self.redis.describe(),
             **({"failed": self.failed} if self.failed else {}),
         }

@@ -1,7 +1,7 @@
 """
 What ran and when, told through files in memory: no traffic to the database, half a microsecond a job.
 
-Written by the jobs of every system, so this imports the standard library only; read by the benchmark. The folder is
+The jobs write them, and the benchmark reads them. The folder is
 `BENCH_RUN`.
 
     PROCESS_THREAD.count    how many jobs that thread started, when the first and when the last

@@ -4,60 +4,34 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from tools.benchmarks import machine
 from tools.benchmarks.counters import Counters
-from tools.benchmarks.server import Store
+from tools.benchmarks.server import Database
 from tools.benchmarks.systems import System, Worker
 
+PENDING: Final = "SELECT count(*) FROM pgbus_messages"
+START_TIMEOUT_SECONDS: Final = 120.0
 LOOK: Final = 0.01  # seconds between two looks at the counters
 PATIENCE: Final = float(os.environ.get("BENCH_PATIENCE", "20"))  # seconds without a start, then something is wrong
 
 
-@dataclass(frozen=True, slots=True)
-class Timeline:
-    """How many jobs had started at which moment, from the first start on."""
-
-    began: float
-    points: list[tuple[float, int]]
-
-    @property
-    def count(self) -> int:
-        """Return how many started in all."""
-        return self.points[-1][1]
-
-    def rate(self, jobs: int) -> float:
-        """Return jobs a second up to the moment when so many had started."""
-        moment, count = next(((m, c) for m, c in self.points if c >= jobs), self.points[-1])
-        return count / max(moment - self.began, 1e-6)
-
-    def windows(self, seconds: float) -> list[float]:
-        """Return jobs a second in each whole window."""
-        rates = []
-        edge, before = self.began + seconds, (self.began, 0)
-        for point in self.points:
-            if point[0] >= edge:
-                rates.append((point[1] - before[1]) / (point[0] - before[0]))
-                before, edge = point, edge + seconds
-        return rates
+def wait_for(worker: Worker, database: Database, condition: str) -> None:
+    """Wait until a query returns true."""
+    deadline = time.monotonic() + START_TIMEOUT_SECONDS
+    while not database.value(condition):
+        worker.check()
+        if time.monotonic() > deadline:
+            raise worker.failed("did not start in time")
+        time.sleep(0.1)
 
 
-def watch(worker: Worker, counters: Counters, over: Callable[[float, int], bool]) -> Timeline:
-    """Follow the starts until `over` (seconds since the first, how many); raises if they cease."""
-    waited = time.monotonic()
-    while not (starts := counters.starts()).count:
-        _go_on(worker, waited, 0)
-        time.sleep(LOOK)
-    points: list[tuple[float, int]] = []
-    began, last, waited = starts.first, -1, time.monotonic()
-    while True:
-        now, count = time.time(), counters.starts().count
-        points.append((now, count))
-        if over(now - began, count):
-            return Timeline(began, points)
+def watch(worker: Worker, counters: Counters, jobs: int) -> None:
+    """Wait until so many jobs have started. Raise if the starts cease."""
+    last, waited = 0, time.monotonic()
+    while (count := counters.starts().count) < jobs:
         if count != last:
             last, waited = count, time.monotonic()
         _go_on(worker, waited, count)
@@ -79,12 +53,12 @@ class Drained:
     worker_us: float  # processor time of the worker for one job, in microseconds
 
 
-def drain(system: System, counters: Counters, store: Store, jobs: int, *options: str) -> Drained:
+def drain(system: System, counters: Counters, database: Database, jobs: int, *options: str) -> Drained:
     """Start a worker on a full queue and measure from the first start until everything is settled."""
-    with Worker(system, counters, store, *options) as worker, store.asking(system.pending) as pending:
-        watch(worker, counters, lambda _, count: count > 0)
+    with Worker(system, counters, database, *options) as worker, database.asking(PENDING) as pending:
+        watch(worker, counters, 1)
         before = machine.processor_seconds(worker.pid)  # what the start of an interpreter costs is no job's
-        watch(worker, counters, lambda _, count: count >= jobs)
+        watch(worker, counters, jobs)
         waited = time.monotonic()
         while pending():
             _go_on(worker, waited, jobs)

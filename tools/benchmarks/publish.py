@@ -43,8 +43,7 @@ TITLES: Final = {"drain": "Each system's own tasks", "pool": "Celery tasks in ei
 
 def summarize(part: dict[str, Any]) -> dict[str, Any]:
     """Return one benchmark's results in the form of the manual's record."""
-    goals = {name: goal["reached"] for name, goal in part["goals"].items()}
-    return {name: part[name] for name in COPIED} | {"goals": goals, "figures": part["median"]}
+    return {name: part[name] for name in COPIED} | {"figures": part["median"]}
 
 
 def as_text(benchmarks: dict[str, Any]) -> str:

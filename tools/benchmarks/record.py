@@ -1,7 +1,7 @@
 """
 What all benchmarks found, in one file: written after each of them, so that an interrupted call leaves what it had.
 
-    {"bench": "all", "goals": {...}, "failed": {...}, "parts": {"jobs": {...}, ...}}
+    {"bench": "all", "failed": {...}, "parts": {"drain": {...}, ...}}
 
 A part is the object that one benchmark prints, with when, how long, from which commit and on what machine it was measured.
 One that is measured again takes the place of the old one; one that fails leaves it, and says so in `failed`.
@@ -49,11 +49,6 @@ class Record:
         self.failed[name] = f"{type(error).__name__}: {error}"[:2000]
 
     @property
-    def goals(self) -> dict[str, dict[str, Any]]:
-        """Return the goals of all parts, by their names."""
-        return {name: goal for part in self.parts.values() for name, goal in part["goals"].items()}
-
-    @property
     def faults(self) -> list[str]:
         """Return what must not be, in words: what failed, and each check that is not 0."""
         found = [f"{name} failed" for name in self.failed]
@@ -64,7 +59,7 @@ class Record:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the form of the file."""
-        return {"bench": "all", "goals": self.goals, "failed": self.failed, "parts": self.parts}
+        return {"bench": "all", "failed": self.failed, "parts": self.parts}
 
     def write(self, place: Path) -> None:
         """Replace a file in one step."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -19,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 SETTINGS: Final = {"appendonly": "yes", "appendfsync": "everysec", "save": ""}
 PATIENCE: Final = 10.0  # seconds until it answers
@@ -27,36 +26,14 @@ PATIENCE: Final = 10.0  # seconds until it answers
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """What is in Redis, in the shape of a database of the server."""
+    """The address of Redis."""
 
     socket: str
-    name: str = "redis"
 
     @property
     def url(self) -> str:
         """Return how Celery connects to it."""
         return f"redis+socket://{self.socket}"
-
-    def value(self, question: str) -> int:
-        """Return the sum of the numbers that these commands, parted by semicolons, answer."""
-        with self.asking(question) as value:
-            return value()
-
-    @contextlib.contextmanager
-    def asking(self, question: str) -> Iterator[Callable[[], int]]:
-        """Open a connection for a block, and return a function that asks for one number through it."""
-        with _connected(self.socket) as ask:
-            yield lambda: sum(int(ask(command)) for command in question.split("; "))
-
-    def settle(self) -> None:
-        """Nothing lies behind that would cost later."""
-
-    def told(self, name: str) -> str:
-        """Return one line of INFO."""
-        with _connected(self.socket) as ask:
-            found = re.search(rf"^{name}:(.*?)\r?$", ask("INFO everything"), re.MULTILINE)
-        assert found is not None, name
-        return found[1]
 
 
 class Redis:
@@ -65,7 +42,6 @@ class Redis:
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
         self._folder = Path()
-        self.version = ""
 
     @contextlib.contextmanager
     def fresh(self) -> Iterator[Keys]:
@@ -76,10 +52,6 @@ class Redis:
         with _connected(keys.socket) as ask:
             ask("FLUSHALL")
         yield keys
-
-    def describe(self) -> dict[str, Any]:
-        """Return the settings that the figures depend on, nothing where it was not used."""
-        return {"redis": {"server_version": self.version, **SETTINGS}} if self.version else {}
 
     def close(self) -> None:
         """End it and remove what it wrote."""
@@ -101,7 +73,6 @@ class Redis:
             if self._process.poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError("redis-server does not start")
             time.sleep(0.02)
-        self.version = Keys(where["unixsocket"]).told("redis_version")
 
 
 @contextlib.contextmanager

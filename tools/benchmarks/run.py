@@ -1,7 +1,7 @@
 """
 Run a benchmark and print its results.
 
-    python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
+    python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
@@ -24,93 +24,65 @@ from typing import Final
 sys.path.pop(0)  # this folder, whose names are common words
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tools.benchmarks import machine, systems
-from tools.benchmarks.bench import SOME, Bench
+from tools.benchmarks import machine
+from tools.benchmarks.bench import Bench
 from tools.benchmarks.counters import Counters
 from tools.benchmarks.record import Record
-from tools.benchmarks.redis import Redis
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Server
 
-# The benchmarks in the order of `all`, and the most runs that `all` gives each.
-MAX_RUNS: Final = {
-    "everyday": None,
-    "drain": None,
-    "keys": None,
-    "network": None,
-    "pool": None,
-    "jobs": None,
-    "enqueue": None,
-    "latency": None,
-    "depth": None,
-    "snapshot": None,
+# The benchmarks in the order of `all`, and the default number of runs of each.
+RUNS: Final = {
+    "calls": 3,
+    "everyday": 5,
+    "drain": 5,
+    "keys": 5,
+    "network": 5,
+    "pool": 5,
+    "enqueue": 3,
     "heldkey": 1,
-    "idle": None,
+    "idle": 1,
     "disk": 1,
-    "growth": 1,
-    "trips": 1,
-    "commits": None,
-    "burst": None,
-    "hotkey": None,
-    "streams": None,
-    "fleet": SOME,
-    "load": SOME,
-    "receiver": SOME,
-    "schedules": SOME,
-    "rates": SOME,
-    "options": SOME,
-    "workflows": SOME,
-    "batch": SOME,
-    "preload": SOME,
-    "startup": SOME,
-    "gil": SOME,
-    "events": SOME,
-    "relay": None,
-    "live": SOME,
-    "shop": SOME,
+    "streams": 3,
+    "fleet": 3,
+    "load": 3,
+    "receiver": 3,
+    "options": 3,
+    "preload": 3,
+    "startup": 7,
+    "live": 3,
 }
-BENCHES: Final = tuple(MAX_RUNS)
+BENCHES: Final = tuple(RUNS)
 BUSY: Final = 1.0
-# These ignore --peers.
-OWN_PEERS: Final = ("everyday", "drain", "keys", "heldkey", "fleet", "network", "pool", "shop", "workflows")
-THREE_RUNS: Final = ("heldkey", "fleet", "shop", "workflows")  # by default; the others get five
 
 
 def main(arguments: list[str] | None = None) -> int:
     asked = parser().parse_args(arguments)
-    asked.runs = asked.runs or (3 if asked.bench in THREE_RUNS else 5)
-    peers = systems.names(asked.peers)
     place = Path(asked.json) if asked.json not in (None, "-") else None
     whole = asked.bench == "all"
     chosen = chosen_of(asked.only) if whole else (asked.bench,)
     record = Record.read(place) if place and (asked.only or asked.resume or not whole) else Record()
     if asked.resume:
         chosen = tuple(name for name in chosen if name not in record.parts or name in record.failed)
-    here = [name for name in peers if systems.peer(name)]
-    if (missing := [name for name in peers if name not in here]) and asked.bench not in OWN_PEERS:
-        print(f"Not beside us, for want of a venv in BENCH_PEERS or of Redis: {', '.join(missing)}.", file=sys.stderr)
     if (load := machine.load()) >= BUSY:
         print(f"The load is {load} before anything has begun: do not quote these figures.", file=sys.stderr)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that workers and databases do not stay behind
     failed = False
     with tempfile.TemporaryDirectory(prefix="pgbus-bench-", dir=os.environ.get("BENCH_FOLDER")) as folder:
         environment = machine.environment(Path(folder))
-        server, redis = Server.open(), Redis()
+        server = Server.open()
         try:
             for name in chosen:
                 bench = Bench(
                     name=name,
                     server=server,
-                    redis=redis,
                     counters=Counters(Path(folder) / "run"),
-                    runs=min(asked.runs, MAX_RUNS[name] or asked.runs) if whole else asked.runs,
+                    runs=asked.runs or RUNS[name],
                     jobs=asked.jobs,
-                    rows=asked.rows,
                     seconds=asked.seconds,
-                    peers=peers,
                     parts=tuple(filter(None, asked.parts.split(","))),
                     calm=asked.calm,
-                    orders=asked.orders,
+                    sizes=(asked.small, asked.large),
                     baseline=asked.baseline,
                 )
                 began = time.monotonic()
@@ -129,7 +101,7 @@ def main(arguments: list[str] | None = None) -> int:
                     record.write(place)
         finally:
             server.close()
-            redis.close()
+
     if asked.json == "-":
         print(json.dumps(record.as_dict()) if whole else report.as_json())
     for fault in record.faults:
@@ -145,6 +117,12 @@ def chosen_of(only: str | None) -> tuple[str, ...]:
     return tuple(name for name in BENCHES if name in wanted)
 
 
+def positive(text: str) -> int:
+    if (number := int(text)) < 1:
+        raise argparse.ArgumentTypeError(f"Expected a number of at least 1, got {number}.")
+    return number
+
+
 def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     made.add_argument("bench", choices=(*BENCHES, "all"))
@@ -153,13 +131,8 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
-    made.add_argument("--runs", type=int, help=f"number of runs (default 5; 3 for {', '.join(THREE_RUNS)})")
-    made.add_argument(
-        "--jobs",
-        type=int,
-        help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules; live: clients)",
-    )
-    made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
+    made.add_argument("--runs", type=positive, help="number of runs (default: 1 to 7, depending on the benchmark)")
+    made.add_argument("--jobs", type=int, help="jobs per run (enqueue: calls; streams: entries; live: clients)")
     made.add_argument("--seconds", type=float, help="duration of a run or a turn, for timed benchmarks")
     made.add_argument("--parts", default="", metavar="NAMES", help="run only these parts of a benchmark that has parts")
     made.add_argument(
@@ -169,12 +142,9 @@ def parser() -> argparse.ArgumentParser:
         metavar="MINUTES",
         help="wait up to this long for an idle machine before each run, and discard disturbed runs",
     )
-    made.add_argument("--orders", type=Path, metavar="FILE", help="with `shop`: the order file (default: its sample)")
-    made.add_argument("--baseline", type=Path, metavar="FOLDER", help="with `shop`: also measure this checkout")
-    known = ", ".join((*systems.PEERS, *systems.ALIASES))
-    made.add_argument(
-        "--peers", default="pgqueuer", help=f"systems to compare, in addition to {systems.YARDSTICK}: {known}"
-    )
+    made.add_argument("--small", type=positive, default=100, help="with `calls`: the small size (default 100)")
+    made.add_argument("--large", type=positive, default=5000, help="with `calls`: the large size (default 5000)")
+    made.add_argument("--baseline", type=Path, metavar="FOLDER", help="with `calls`: also measure this checkout")
     return made
 
 

@@ -17,7 +17,7 @@ import timeit
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, Protocol, Self
+from typing import Any, Final, Self
 from urllib.parse import urlsplit, urlunsplit
 
 import psycopg
@@ -45,23 +45,6 @@ def socket_path(connection: psycopg.Connection[Any]) -> str:
 def round_trip_ms(connection: psycopg.Connection[Any]) -> float:
     """Return the median time of an empty query."""
     return 1000 * statistics.median(timeit.repeat(lambda: connection.pgconn.exec_(b""), number=1, repeat=25))
-
-
-class Store(Protocol):
-    """Where a system has its jobs: a database of PostgreSQL, or Redis."""
-
-    @property
-    def url(self) -> str:
-        """Return how it is connected to."""
-        ...
-
-    def settle(self) -> None:
-        """Bring what was written before behind us."""
-        ...
-
-    def asking(self, question: str) -> contextlib.AbstractContextManager[Callable[[], Any]]:
-        """Open a connection for a block, and return a function that asks for one value through it."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)

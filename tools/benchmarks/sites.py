@@ -16,22 +16,21 @@ from tools.benchmarks.server import Database
 from tools.benchmarks.systems import ROOT, System, Worker
 
 PRODUCER: Final = "producer"  # its application name
-RATE: Final = 10  # jobs a second in a trickle
 TIMEOUT: Final = 120.0
 
 
 @dataclass(frozen=True)
 class Site:
-    """`call` runs a function of `project/growth.py` in the producer."""
+    """`call` runs a function of `project/producer.py` in the producer."""
 
     database: Database
     counters: Counters
     worker: Worker
     call: Callable[..., Any]
 
-    def run(self, task: str = "plain", offsets: Sequence[float] = (0,), queues: int = 1) -> list[tuple[float, float]]:
+    def run(self, task: str, offsets: Sequence[float]) -> list[tuple[float, float]]:
         """Enqueue a job at each offset in seconds. Return the times of each job's enqueue call and of its start."""
-        return self._wait_for_starts(dict(self.call("send", task, offsets, queues)))
+        return self._wait_for_starts(dict(self.call("send", task, offsets)))
 
     def append(self, stream: str, offsets: Sequence[float]) -> list[tuple[float, float]]:
         """Do the same as `run()` with the entries of a stream that has one consumer group."""
@@ -43,11 +42,6 @@ class Site:
         if any(len(starts[number]) > 1 for number in calls):
             raise self.worker.failed("ran a job or an entry twice")
         return [(called, starts[number][0]) for number, called in calls.items()]
-
-    def trickle(self, seconds: float, seed: int = 0, queues: int = 1) -> list[float]:
-        """Run jobs that arrive at random times, and return how long each waited."""
-        offsets = random_offsets(RATE, seconds, seed)
-        return [started - called for called, started in self.run("plain", offsets, queues)]
 
     def wait(self, condition: Callable[[], bool], pause: float = 0.02) -> None:
         deadline = time.monotonic() + TIMEOUT
@@ -74,7 +68,7 @@ def running(
     environment = system.environment(counters, database) | {"PGAPPNAME": PRODUCER, "PYTHONSAFEPATH": "1"}
     with (
         Worker(system, counters, database, f"--processes={processes}", *options) as worker,
-        turns.served(system.python, "tools.benchmarks.project.growth", environment) as call,
+        turns.served(system.python, "tools.benchmarks.project.producer", environment) as call,
     ):
         if not Path(imported := call("package_folder")).samefile(system.package or ROOT):
             raise RuntimeError(f"Expected django_pgbus to be imported from {system.package or ROOT}, got {imported}.")

@@ -1,9 +1,4 @@
-"""
-Count the round trips of PostgreSQL's clients, and the commits that would wait for a synchronous standby.
-
-The counter is a relay that reads the protocol. Its server expects a standby that does not exist, so each durable commit
-blocks. The relay counts that wait and cancels it, upon which the commit returns with a warning. No count depends on time.
-"""
+"""Count the round trips and transactions of PostgreSQL's clients, with a relay that reads the protocol."""
 
 from __future__ import annotations
 
@@ -15,15 +10,9 @@ import threading
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Final
 
 from tools.benchmarks.latency_relay import HOST
 from tools.benchmarks.server import Database, Server, socket_path
-
-# The settings of a server whose commits can be counted. Only the sessions of a counted database wait.
-ABSENT_STANDBY: Final = {"synchronous_standby_names": "absent", "synchronous_commit": "local", "fsync": "off"}
-RELEASE: Final = "SELECT pg_cancel_backend(pid) FROM pg_stat_get_activity(%s) WHERE wait_event = 'SyncRep'"
-POLL_SECONDS: Final = 0.002
 
 
 @dataclass
@@ -32,12 +21,11 @@ class Trip:
 
     application: str
     began: float
-    commits: int = 0
     transactions: int = 0  # that ended, including those that wrote nothing
 
 
 @contextlib.contextmanager
-def counted(server: Server, database: Database, *, has_standby: bool = True) -> Iterator[tuple[Database, list[Trip]]]:
+def counted(server: Server, database: Database) -> Iterator[tuple[Database, list[Trip]]]:
     """Yield the database's address at the relay, and a list that receives the trips. Logins are not counted."""
     trips: list[Trip] = []
 
@@ -46,9 +34,8 @@ def counted(server: Server, database: Database, *, has_standby: bool = True) -> 
             self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             with socket.socket(socket.AF_UNIX) as backend, contextlib.suppress(ConnectionError):
                 backend.connect(socket_path(server.admin))
-                _Session(server, self.request, backend, trips).run(POLL_SECONDS if has_standby else None)
+                _Session(self.request, backend, trips).run()
 
-    server.admin.execute(f"ALTER DATABASE {database.name} SET synchronous_commit = on")
     with socketserver.ThreadingTCPServer((HOST, 0), Handler) as relay:
         relay.socket.listen(socket.SOMAXCONN)  # Many workers connect at once.
         threading.Thread(target=relay.serve_forever, args=[0.05]).start()
@@ -62,25 +49,21 @@ def counted(server: Server, database: Database, *, has_standby: bool = True) -> 
 
 
 class _Session:
-    def __init__(self, server: Server, client: socket.socket, backend: socket.socket, trips: list[Trip]) -> None:
-        self.server, self.client, self.backend, self.trips = server, client, backend, trips
-        self.application, self.pid = "", 0
+    def __init__(self, client: socket.socket, backend: socket.socket, trips: list[Trip]) -> None:
+        self.client, self.backend, self.trips = client, backend, trips
+        self.application = ""
         self.trip, self.unanswered = Trip("", 0), 1  # the login
 
-    def run(self, poll_seconds: float | None) -> None:
+    def run(self) -> None:
         while len(startup := _read_sized(self.client)) == 8:  # a request for encryption
             self.client.sendall(b"N")
         self.backend.sendall(startup)
         while True:
-            ready = select.select([self.client, self.backend], [], [], poll_seconds if self.unanswered else None)[0]
+            ready = select.select([self.client, self.backend], [], [])[0]
             if self.client in ready:
                 self.pass_request()
-            elif ready:
+            else:
                 self.pass_reply()
-            elif self.server.admin.execute(RELEASE, [self.pid]).fetchall():
-                self.trip.commits += 1
-                while self.pass_reply() != b"N":  # Wait for the warning, so that no wait is cancelled twice.
-                    pass
 
     def pass_request(self) -> None:
         kind, body = _read(self.client, 1), _read_sized(self.client)
@@ -91,17 +74,14 @@ class _Session:
             self.unanswered += 1
         self.backend.sendall(kind + body)
 
-    def pass_reply(self) -> bytes:
+    def pass_reply(self) -> None:
         kind, body = _read(self.backend, 1), _read_sized(self.backend)
         if kind == b"Z":  # ReadyForQuery
             self.unanswered -= 1
             self.trip.transactions += body[4:] == b"I"
-        elif kind == b"K":  # BackendKeyData
-            self.pid = int.from_bytes(body[4:8])
         elif kind == b"S" and body[4:].startswith(b"application_name\0"):  # ParameterStatus
             self.application = body[4:].split(b"\0")[1].decode()
         self.client.sendall(kind + body)
-        return kind
 
 
 def _read_sized(source: socket.socket) -> bytes:

@@ -15,13 +15,14 @@ from __future__ import annotations
 from typing import Final
 
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases import events, streams
+from tools.benchmarks.cases import streams
 from tools.benchmarks.drains import drain
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS
 
 KINDS: Final = ("job", "event", "idempotent_event", "entry")
+PUBLISHING: Final = "tools.benchmarks.project.publishing"
 ITEMS: Final = 30_000
 KEPT_BYTES: Final = """
     SELECT sum(pg_total_relation_size(oid))::bigint
@@ -38,7 +39,7 @@ def run(bench: Bench) -> Report:
 
 
 def bytes_per_item(bench: Bench, kind: str, items: int) -> int:
-    with bench.fresh(OURS) as database:
+    with bench.fresh() as database:
         before = database.value(KEPT_BYTES)
         finish(bench, database, kind, items)
         database.settle()
@@ -54,5 +55,5 @@ def finish(bench: Bench, database: Database, kind: str, items: int) -> None:
     if kind == "job":
         OURS.run(bench.counters, database, "send_many", items)
     else:
-        OURS.run(bench.counters, database, "fill", items, int(kind == "idempotent_event"), module=events.MODULE)
+        OURS.run(bench.counters, database, "fill", items, int(kind == "idempotent_event"), module=PUBLISHING)
     drain(OURS, bench.counters, database, items)

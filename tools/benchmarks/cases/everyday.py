@@ -28,7 +28,6 @@ from tools.benchmarks.everyday.drains import Drains
 from tools.benchmarks.everyday.installation import POSTGRES, Installation, recording_failure, running
 from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, TRANSPORT, Queue, installed_peers
 from tools.benchmarks.figures import median_ratio, rounded
-from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 
 DEFAULT_PARTS: Final = ("default", "persistent", "peers", "drain", "celery")
@@ -55,15 +54,15 @@ def run(bench: Bench) -> Report:
     seconds = bench.seconds or SECONDS
     peers, versions = installed_peers()
     report = compare(bench, list(choose(parts, peers, seconds)), peers, versions, parts=parts, seconds=seconds)
-    runs = report.runs
-    goals = reached(
-        "everyday",
-        P14__drain=median_ratio(runs, "transport_drain", "redis_drain"),
-        P14__drain_kept=median_ratio(runs, "transport_kept_drain", "redis_kept_drain"),
-        P14__cpu=median_ratio(runs, f"transport_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
-        P14__cpu_kept=median_ratio(runs, f"transport_kept_{SLOW}_cpu_ms", f"redis_kept_{SLOW}_cpu_ms"),
-    )
-    return replace(report, goals=goals)
+    pairs = {"drain": "drain", "cpu": f"{SLOW}_cpu_ms"}
+    celery = {
+        f"transport{kept}_{name}_vs_redis": median_ratio(
+            report.runs, f"transport{kept}_{figure}", f"redis{kept}_{figure}"
+        )
+        for name, figure in pairs.items()
+        for kept in ("", "_kept")
+    }
+    return replace(report, ratios=report.ratios | celery)
 
 
 def compare(

@@ -63,8 +63,8 @@ def measure(bench: Bench, server: Server, processes: int, entries: int) -> dict[
     lags: list[float] = []
     connections = []
     with (
-        server.fresh("pgbus", bench.install_ours) as direct,
-        counted(server, direct, has_standby=False) as (database, trips),
+        server.fresh("pgbus", bench.install) as direct,
+        counted(server, direct) as (database, trips),
         sites.running(OURS, bench.counters, database, processes) as site,
     ):
         for _ in range(WARM_UP_ENTRIES):

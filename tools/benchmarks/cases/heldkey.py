@@ -13,12 +13,13 @@ The parts, for `--parts` (all run by default):
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from typing import Final
 
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.cases.options import MODULE
-from tools.benchmarks.cases.rates import wait_for
-from tools.benchmarks.cases.snapshot import snapshot
+from tools.benchmarks.drains import wait_for
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS, Worker
@@ -54,7 +55,7 @@ def run(bench: Bench) -> Report:
 
 def measure(bench: Bench, part: str, jobs: int) -> dict[str, int]:
     task, variant = PARTS[part]
-    with bench.server.fresh("pgbus", bench.install_ours) as database, Worker(OURS, bench.counters, database) as worker:
+    with bench.fresh() as database, Worker(OURS, bench.counters, database) as worker:
 
         def run_round(number: int) -> int:
             before = buffers(bench, database)
@@ -71,3 +72,13 @@ def measure(bench: Bench, part: str, jobs: int) -> dict[str, int]:
 
 def buffers(bench: Bench, database: Database) -> float:
     return float(bench.server.admin.execute(BUFFERS, [database.name]).fetchall()[0][0])
+
+
+@contextlib.contextmanager
+def snapshot(database: Database, variant: str) -> Iterator[None]:
+    """Hold a snapshot for the length of a block, if the variant says so."""
+    with database.connect() as connection:
+        if variant == "held":
+            connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            connection.execute("SELECT count(*) FROM pg_class")
+        yield

@@ -1,5 +1,5 @@
 """
-P15, live: 1,000 clients of `live.stream_response()` on one uvicorn process, compared with 10 clients.
+live: 1,000 clients of `live.stream_response()` on one uvicorn process, compared with 10 clients.
 
 A producer commits 100 entries a second, one per transaction, and each client wants a tenth of them. The lifetime of a
 response is shortened so that every client reconnects during the turn. `--jobs` is the larger number of clients, and
@@ -21,10 +21,8 @@ from typing import Any, Final
 
 from tools.benchmarks import machine, turns
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases.rates import cost
 from tools.benchmarks.event_source import EventSource
 from tools.benchmarks.figures import median_ratio, milliseconds, rounded
-from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS, Worker
@@ -38,9 +36,15 @@ SECONDS: Final = 12.0
 LIFETIME_SHARE: Final = 5 / 6  # of a turn
 CONNECTS_A_SECOND: Final = 500
 TIMEOUT_SECONDS: Final = 30.0
+MOST_GROWTH: Final = 1.1  # of statements and buffers, because the number of reads varies with timing
 LIVE: Final = replace(OURS, name="uvicorn", module="tools.benchmarks.project.live")
 # These keep the producer out of the counts of statements and connections.
 PRODUCER: Final = {"PGOPTIONS": "-c pg_stat_statements.track=none", "PGAPPNAME": "producer"}
+COST: Final = """
+    SELECT coalesce(sum(calls), 0)::float8, coalesce(sum(shared_blks_hit + shared_blks_read), 0)::float8
+    FROM pg_stat_statements
+    WHERE dbid = (SELECT oid FROM pg_database WHERE datname = %s)
+"""
 CONNECTIONS: Final = """
     SELECT count(*) FROM pg_stat_activity
     WHERE datname = %s AND backend_type = 'client backend' AND application_name <> 'producer'
@@ -67,20 +71,15 @@ def run(bench: Bench) -> Report:
         f"{figure}_many_vs_few": median_ratio(runs, f"many_{figure}_s", f"few_{figure}_s")
         for figure in ("statements", "buffers")
     }
-    goals = reached(
-        "live",
-        P15__statements=ratios["statements_many_vs_few"],
-        P15__buffers=ratios["buffers_many_vs_few"],
-        P15__connections=max(one["many_connections"] - one["few_connections"] for one in runs),
-    )
-    checks["more_database_work"] = sum(not goal.met for goal in goals.values())
+    more_connections = any(one["many_connections"] > one["few_connections"] for one in runs)
+    more_reads = sum(ratio is None or ratio > MOST_GROWTH for ratio in ratios.values())
+    checks["more_database_work"] = more_connections + more_reads
     bench.versions["uvicorn"] = metadata.version("uvicorn")
     return Report(
         bench=bench.name,
         settings=bench.settings(clients=clients, rate=RATE, seconds=seconds, lifetime=seconds * LIFETIME_SHARE),
         runs=runs,
         ratios=ratios,
-        goals=goals,
         checks=dict(checks),
     )
 
@@ -89,7 +88,7 @@ def turn(bench: Bench, clients: int, seconds: float, checks: Counter[str]) -> di
     """Measure a new server on a new database, and add any faults to `checks`."""
     bench.counters.clear()
     with (
-        bench.fresh(OURS) as database,
+        bench.fresh() as database,
         Worker(LIVE, bench.counters, database, str(seconds * LIFETIME_SHARE)) as server,
         turns.served(LIVE.python, LIVE.module, LIVE.environment(bench.counters, database) | PRODUCER) as producer,
     ):
@@ -145,6 +144,14 @@ async def produce(
         "memory_mb": memory,
         "clients_processor_percent": (time.process_time() - clients_cpu) / took * 100,
     }
+
+
+def cost(bench: Bench, database: Database, server: Worker) -> dict[str, float]:
+    """Return the totals so far, under the names of their rates."""
+    server.check()
+    statements, buffers = bench.server.admin.execute(COST, [database.name]).fetchall()[0]
+    processor = machine.processor_seconds(server.pid) * 100
+    return {"statements_s": statements, "buffers_s": buffers, "processor_percent": processor}
 
 
 def deliveries(wanted: dict[EventSource, range], commits: list[float], checks: Counter[str]) -> dict[str, Any]:

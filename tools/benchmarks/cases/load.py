@@ -41,7 +41,7 @@ def run(bench: Bench) -> Report:
 def measure(bench: Bench, seconds: float, seed: int) -> dict[str, float | None]:
     figures = {}
     with (
-        bench.server.fresh("pgbus", bench.install_ours) as database,
+        bench.fresh() as database,
         sites.running(OURS, bench.counters, database, PROCESSES, "--threads=1") as site,
     ):
         for kind in KINDS:

@@ -21,7 +21,7 @@ from unittest import mock
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.cases.everyday import CONN_MAX_AGE, SECONDS, SLOW, Entrant, compare
 from tools.benchmarks.cases.options import RESULT
-from tools.benchmarks.cases.rates import wait_for
+from tools.benchmarks.drains import wait_for
 from tools.benchmarks.everyday.installation import Installation
 from tools.benchmarks.everyday.queues import BARE, PGBUS, installed_peers
 from tools.benchmarks.figures import rounded
@@ -71,7 +71,7 @@ def kinds(bench: Bench) -> Report:
         enter = stack.enter_context
         enter(mock.patch.dict(os.environ, BENCH_DISTANT="1"))
         server = enter(contextlib.closing(Server.embedded()))
-        direct = enter(server.fresh("pgbus", bench.install_ours))
+        direct = enter(server.fresh("pgbus", bench.install))
         relay = enter(contextlib.closing(LatencyRelay(socket_path(server.admin), KINDS_LATENCY)))
         distant = replace(direct, url=f"postgresql://postgres@{HOST}:{relay.port}/{direct.name}")
         worker = enter(Worker(OURS, bench.counters, distant))

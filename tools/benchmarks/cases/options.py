@@ -1,5 +1,5 @@
 """
-P13, options: the drain rate of a task with one option, relative to the same task without options.
+options: the drain rate of a task with one option, relative to the same task without options.
 
 The parts, for `--parts` (all run by default):
 
@@ -21,15 +21,12 @@ from statistics import fmean
 from typing import Any, Final
 
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.cases.rates import wait_for
+from tools.benchmarks.drains import wait_for
 from tools.benchmarks.figures import median_ratio, rounded
-from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS, Worker
 
 PARTS: Final = ("limit_1", "limit_4", "ordered", "lone_tenant", "many_keys", "rate", "transactional")
-# The other parts wait for one commit after another, so their ratios mostly measure the disk.
-WITH_GOAL: Final = ("ordered", "lone_tenant", "many_keys", "rate")
 BASELINES: Final = dict.fromkeys(PARTS, "plain") | {"ordered": "limit_1", "lone_tenant": "waiting"}
 THREADS: Final = {"waiting": 4, "lone_tenant": 4}  # Other tasks run with the worker's default.
 JOBS: Final = 6000
@@ -69,14 +66,13 @@ def run(bench: Bench) -> Report:
         settings=bench.settings(parts=parts, jobs=jobs, seconds=seconds),
         runs=runs,
         ratios={f"{name}_vs_{BASELINES[name]}": shares[name] for name in parts},
-        goals=reached("options", **{f"P13__{name}": shares[name] for name in WITH_GOAL}),
         checks=dict(checks),
     )
 
 
 def drain(bench: Bench, task: str, jobs: int, seconds: float, checks: Counter[str]) -> float:
     """Return the jobs a second that a new worker runs from a backlog, and add any faults to `checks`."""
-    with bench.server.fresh("pgbus", bench.install_ours) as database:
+    with bench.fresh() as database:
         OURS.run(bench.counters, database, task, jobs, module=MODULE)
         database.settle()
         options = [f"--threads={THREADS[task]}"] if task in THREADS else []

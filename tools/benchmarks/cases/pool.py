@@ -28,11 +28,11 @@ from tools.benchmarks.everyday.drains import Drains
 from tools.benchmarks.everyday.installation import ACKNOWLEDGE_SECONDS, POSTGRES, Installation, running
 from tools.benchmarks.everyday.queues import PROJECT, TRANSPORT, installed_peers
 from tools.benchmarks.figures import median_ratio, rounded
-from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 
 CHILDREN: Final = 8
 WEIGHED: Final = {"two_": 2, "": CHILDREN}  # the number of children, by the prefix of the figures
+COMPARED: Final = ("pss_mb", "two_pss_mb", "two_start_cpu_s", "drain", "late_drain", f"{SLOW}_cpu_ms", "compute_rate")
 JOBS: Final = 3000
 JOBS_PER_COMPUTATION: Final = 90
 
@@ -77,17 +77,6 @@ def run(bench: Bench) -> Report:
         bench=bench.name,
         settings=settings | {"celery": versions["celery"], "postgres": POSTGRES},
         runs=runs,
-        ratios={},
-        goals=reached(
-            "pool",
-            P16__memory=median_ratio(runs, "pool_pss_mb", "redis_pss_mb"),
-            P16__memory_of_two=median_ratio(runs, "pool_two_pss_mb", "redis_two_pss_mb"),
-            P16__start_of_two=median_ratio(runs, "pool_two_start_cpu_s", "redis_two_start_cpu_s"),
-            P16__drain=median_ratio(runs, "pool_drain", "redis_drain"),
-            P16__late_drain=median_ratio(runs, "pool_late_drain", "redis_late_drain"),
-            P16__cpu=median_ratio(runs, f"pool_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
-            P16__compute=median_ratio(runs, "pool_compute_rate", "redis_compute_rate"),
-            P16__connections=max(run["pool_job_connections"] for run in runs) / CHILDREN,
-        ),
+        ratios={f"{name}_vs_redis": median_ratio(runs, f"pool_{name}", f"redis_{name}") for name in COMPARED},
         checks=dict(checks),
     )

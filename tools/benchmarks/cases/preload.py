@@ -12,7 +12,7 @@ from tools.benchmarks import machine
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.drains import watch
 from tools.benchmarks.figures import median_ratio, rounded
-from tools.benchmarks.report import Goal, Report
+from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS, Worker
 
 JOBS = 10_000
@@ -30,14 +30,13 @@ def run(bench: Bench) -> Report:
         settings=bench.settings(jobs=jobs, processes=PROCESSES),
         runs=runs,
         ratios=ratios,
-        goals={"preload": Goal(ratios["worked"], 0.5, at_most=True)},
     )
 
 
 def measure(bench: Bench, name: str, jobs: int) -> dict[str, float]:
     bench.counters.clear()
     with (
-        bench.server.fresh("pgbus", bench.install_ours) as database,
+        bench.fresh() as database,
         Worker(OURS, bench.counters, database, f"--processes={PROCESSES}", OPTIONS[name]) as worker,
     ):
         deadline = time.monotonic() + START_SECONDS
@@ -47,7 +46,7 @@ def measure(bench: Bench, name: str, jobs: int) -> dict[str, float]:
             time.sleep(0.2)
         started = megabytes(worker)
         OURS.run(bench.counters, database, "send_many", jobs)
-        watch(worker, bench.counters, lambda _, count: count >= jobs)
+        watch(worker, bench.counters, jobs)
         return {f"{name}_started_mb": started, f"{name}_worked_mb": megabytes(worker)}
 
 

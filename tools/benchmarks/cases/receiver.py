@@ -46,7 +46,7 @@ def run(bench: Bench) -> Report:
 
 
 def measure(bench: Bench, name: str, jobs: int) -> Drained:
-    with mock.patch.dict(os.environ, ENVIRONMENTS[name]), bench.fresh(OURS) as database:
+    with mock.patch.dict(os.environ, ENVIRONMENTS[name]), bench.fresh() as database:
         bench.counters.clear(numbered=jobs)
         OURS.run(bench.counters, database, "send_numbered", jobs)
         database.settle()

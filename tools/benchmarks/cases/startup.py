@@ -27,7 +27,7 @@ def run(bench: Bench) -> Report:
     starts = bench.jobs or STARTS
     with (
         mock.patch.dict(os.environ, PYTHONDONTWRITEBYTECODE=""),
-        bench.server.fresh("pgbus", bench.install_ours) as database,
+        bench.fresh() as database,
     ):
         start_both(bench, database)  # This writes the .pyc files.
         runs = [medians([start_both(bench, database) for _ in range(starts)]) for _ in bench.each_run()]

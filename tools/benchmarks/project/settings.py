@@ -36,10 +36,3 @@ DATABASES = {
 }
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 PGBUS = json.loads(os.environ.get("BENCH_PGBUS", "{}"))
-if _servers := os.environ.get("BENCH_NATS"):
-    PGBUS |= {
-        "ORIGIN": "bench",
-        "BROKERS": {"default": {"SERVERS": _servers, "REPLICAS": len(_servers.split(","))}},
-        "REMOTES": {"bench": {"DATABASES": ["bench"]}},
-        "INBOXES": {"default": {"TASKS": ["tools.benchmarks.project.tasks.noop"]}},
-    }

@@ -20,7 +20,7 @@ from tools.benchmarks.everyday.project.rows import RULES, insert_row
 
 DSN: Final = "postgresql://{USER}@/{NAME}?host={HOST}&port={PORT}".format(**settings.DATABASES["default"])
 THREADS: Final = 10
-BATCH: Final = 100  # as in peers/pgqueuer.py
+BATCH: Final = 100
 
 
 async def install() -> None:

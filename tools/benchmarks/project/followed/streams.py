@@ -16,7 +16,7 @@ from tools.benchmarks.project.followed.models import Account
 RECORD: Final = struct.Struct("<qqqdd")  # entries, sum of positions, out of order, lag of the oldest, of the newest
 FILE: Final = "followed"
 
-log = Stream("bench", partition_size=int(os.environ.get("BENCH_PARTITION", "10000000")))
+log = Stream("bench", partition_size=10_000_000)
 
 
 class _Book:

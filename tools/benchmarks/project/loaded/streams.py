@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django_pgbus import consume
-from tools.benchmarks.project.growth_tasks import slow
+from tools.benchmarks.project.timed_tasks import slow
 
 KEYS: Final = 50
 

@@ -1,1 +1,0 @@
-"""The programs that the `shop` benchmark runs inside the example project."""
