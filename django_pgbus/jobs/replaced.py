@@ -7,11 +7,12 @@ A replaced job is archived as discarded, with a note that names its successor. T
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from typing import Any, Final
 
 from django_pgbus.jobs import sql
 from django_pgbus.jobs.constraints import parse_or_empty
 from django_pgbus.jobs.outcomes import FoundJobRow
+from django_pgbus.postgres import Statement
 from django_pgbus.queues import requirements
 
 MAX_FOLLOWED_AT_ONCE: Final = 10_000
@@ -23,9 +24,9 @@ def note(successor_id: int) -> str:
     return f"{_NOTE_START}{successor_id}."
 
 
-def is_debounced(job: FoundJobRow) -> bool:
-    """Return whether the job's task was debounced when the job was enqueued."""
-    return requirements.DEBOUNCE in parse_or_empty(job.constraints).requires
+def is_debounced(constraints: str | None) -> bool:
+    """Return whether a job with these stored constraints was enqueued as a debounced call."""
+    return requirements.DEBOUNCE in parse_or_empty(constraints).requires
 
 
 def last_successors(ids: Collection[int]) -> dict[int, int]:
@@ -34,6 +35,15 @@ def last_successors(ids: Collection[int]) -> dict[int, int]:
         return {}
     pattern = f"^{_NOTE_START}([0-9]{{1,18}})[.]$"
     return dict(sql.LAST_SUCCESSORS.tuples(ids=list(ids), pattern=pattern, limit=MAX_FOLLOWED_AT_ONCE))
+
+
+def read(statement: Statement, id: int, **params: Any) -> list[tuple[Any, ...]]:
+    """Run a statement from `with_merge_flag()` for the job that runs for `id`, and return its rows without the flag."""
+    rows = statement.tuples(job=id, **params)
+    was_merged = rows[0][-1]
+    if was_merged and (successor_id := last_successors([id]).get(id)):
+        return read(statement, successor_id, **params)
+    return [row[:-1] for row in rows if row[0] is not None]
 
 
 def job_that_runs(id: int) -> FoundJobRow | None:

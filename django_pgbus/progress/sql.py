@@ -5,7 +5,7 @@ A job has one row, with the `delivery` of the run that reported it. `check_at` i
 """
 
 from django_pgbus.postgres.statement import Statement
-from django_pgbus.queues.fragments import same_claim
+from django_pgbus.queues.fragments import same_claim, with_merge_flag
 
 # Stores progress reports, but only from runs that still hold their job. A transactional job is archived before its last
 # report is stored, so reports from the run in which a job succeeded are accepted. The job's row is not locked, so a newer
@@ -47,18 +47,18 @@ STORE = Statement(
 
 # Reads the progress of running and finished jobs, if it was reported by their latest run. A job that waits to run again
 # has no progress, because its next run starts from the beginning.
-READ = Statement(
-    sql="""
+_READ = """
     SELECT progress.job_id, progress.done, progress.total, progress.message, progress.updated_at
     FROM pgbus_progress AS progress
-    WHERE progress.job_id = ANY (%(ids)s::bigint[])
+    WHERE progress.job_id = {ids}
       AND progress.delivery = coalesce(
           (SELECT delivery FROM pgbus_messages WHERE id = progress.job_id AND leased_until IS NOT NULL),
           (SELECT delivery FROM pgbus_archive WHERE id = progress.job_id),
           (SELECT delivery FROM pgbus_dead_letters WHERE id = progress.job_id)
       )
     """
-)
+READ = Statement(sql=_READ.format(ids="ANY (%(ids)s::bigint[])"))
+READ_OF_CALL = Statement(sql=with_merge_flag(_READ.format(ids="%(job)s::bigint")))
 
 # Cleans up the progress rows that are due for a check. Deletes each unless its job is ready, running, archived or a dead
 # letter. Postpones the check of the others by a day, so that long-lived jobs such as dead letters cannot fill every batch.

@@ -90,15 +90,10 @@ def job_id_of(result_or_id: object) -> int | None:
 def id_that_runs(result_or_id: object) -> int | None:
     """Return the id as `job_id_of()` does or, for a debounced call that was merged, that of the job which runs for it."""
     id = job_id_of(result_or_id)
-    if id is None or not may_be_debounced(result_or_id):
+    if id is None or (isinstance(result_or_id, TaskResult) and merging_rule(result_or_id.task) is None):
         return id
     job = replaced.job_that_runs(id)
     return job.id if job else id
-
-
-def may_be_debounced(result_or_id: object) -> bool:
-    """Return False if the job is known not to be debounced, which saves a statement. A bare id does not tell."""
-    return not isinstance(result_or_id, TaskResult) or merging_rule(result_or_id.task) is not None
 
 
 def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -> AnyTaskResult:

@@ -6,6 +6,7 @@ is in microseconds. The *fence* is the check of this, together with a lock that 
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import with_merge_flag
 
 # Reads all steps of a job, or only the one with `name`. The columns are the fields of `store.Checkpoint`, in their order.
 LOAD = Statement(
@@ -17,6 +18,7 @@ LOAD = Statement(
       AND (%(name)s::text IS NULL OR name = %(name)s::text)
     """
 )
+LOAD_OF_CALL = Statement(sql=with_merge_flag(LOAD.sql))
 
 # Stores a step if the run still holds its job. Returns no row if it does not, and a NULL `number` if the step had
 # already finished. A waiting or failed step is updated, but keeps its number, its start and its first deadline. `due_in`

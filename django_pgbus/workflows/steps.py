@@ -436,7 +436,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     """
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
         return []
-    id = results.id_that_runs(result_or_id)
+    id = results.job_id_of(result_or_id)
     if id is None:
         return []
     return [
@@ -449,7 +449,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
             timed_out=stored.state == store.TIMED_OUT,
             failed=stored.state == store.FAILED,
         )
-        for stored in store.load(id)
+        for stored in store.load(id, follows_merges=True)
     ]
 
 

@@ -6,11 +6,14 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
+from django_pgbus import cancel, concurrency, get_progress, workflows
 from django_pgbus.concurrency.sql import FIND_PROMOTABLE
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.sql import FIND_MANY
+from tests.jobs import noop
+from tests.limits import newest
 from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
-from tests.support.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED, claim, complete, fail, long_server_uptime, state  # noqa: F401
 from tests.support.sessions import execute
 
 pytestmark = COMMITTED
@@ -68,3 +71,38 @@ def test_a_dropped_duplicate_returns_the_holder_from_any_table(after):
     holder = unique_or_none.get_result(str(enqueue(unique_or_none, "a", "first", after=after)))
     duplicate = unique_or_none.enqueue("a", "second")
     assert (duplicate.id, duplicate.args) == (holder.id, holder.args)
+
+
+def statements(call, *args):
+    """Return how many statements the call sends, besides BEGIN and COMMIT."""
+    with CaptureQueriesContext(connection) as queries:
+        call(*args)
+    return sum(query["sql"] not in ("BEGIN", "COMMIT") for query in queries)
+
+
+@pytest.mark.parametrize(("task", "count"), [(noop, 1), (one, 3), (unique, 3)])
+def test_cancelling_frees_only_what_the_job_can_hold(task, count):
+    id = enqueue(task, "a")
+    assert statements(cancel, id) == count
+    assert (state(id), slots(), keys()) == ("discarded", {}, {})
+
+
+@pytest.mark.parametrize("read", [get_progress, workflows.get_steps])
+def test_reading_by_id_costs_nothing_for_debouncing(read):
+    assert statements(read, enqueue(one, "a")) == 1
+
+
+def test_releasing_a_ready_job_waits_for_no_other_holder():
+    enqueue(one, "a")
+    assert statements(concurrency.release, "a") == 9
+    assert slots() == {}
+
+
+def test_cancelling_an_older_job_promotes_the_newer_without_a_sweep():
+    old = newest.start(newest.kept_releasing, "old")
+    fail(old, delay=60)
+    new = newest.call(newest.kept_releasing, "new")
+    newest.claim_and_pick_up()
+    assert state(new) == "parked"
+    cancel(old.id)
+    assert state(new) == "ready"
