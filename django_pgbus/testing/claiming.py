@@ -13,16 +13,14 @@ from __future__ import annotations
 import time
 import uuid
 from collections import Counter
-from typing import Final
+from typing import Any, Final
 
-from django_pgbus.batches import counts, finish
+from django_pgbus.batches import finish
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import claim, recover
 from django_pgbus.jobs.hooks import promote
-from django_pgbus.jobs.parked_sql import FIND_DUE_QUEUES
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.backlog import AT_ONCE, Backlog
-from django_pgbus.queues import level_sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.testing import sql
@@ -30,7 +28,6 @@ from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, waking
 
 RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
-MAX_BATCHES_CHECKED_PER_CLAIM: Final = 1000
 # The waits of one circuit breaker that a call skips. A failed probe uses no attempt, so nothing else would end the probes.
 MAX_BREAKER_WAITS: Final = 20
 
@@ -47,7 +44,7 @@ def claim_next(
     if delivery is not None:
         return delivery
 
-    delayed_queues = _queues_with_delayed_jobs(queue_group)
+    delayed_queues = queue_group.choose(row.queue for row in sql.DELAYED_QUEUES.rows())
     if delayed_queues:
         if include_delayed:
             skip_next_delay(delayed_queues, skipped_breaker_waits)
@@ -61,56 +58,66 @@ def claim_next(
 
 def _claim_ready(queue_group: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
     """Claim the job that a single-threaded worker would run next, or return None."""
-    _do_work_of_commit_hooks()
-    levels = _levels_in_claim_order(queue_group)
+    survey = _do_work_of_commit_hooks()
+    levels = _in_claim_order([Level(**level) for level in survey.levels], queue_group)
+    rate_keys = [key for waits_for, key in survey.awaited_keys if waits_for == "rate"]
     lease = get_settings().VISIBILITY_TIMEOUT
 
-    deliveries = _claim_rate_limited(queue_group, levels, worker)
+    deliveries = _claim_rate_limited(rate_keys, queue_group, levels, worker) if rate_keys else []
     if levels and not deliveries:
         # A Claimer remembers where it last found jobs. A new one scans from each level's start, so it misses none.
         deliveries = claim.claim(Claimer(), levels, limit=1, worker=worker, lease=lease)
     return deliveries[0] if deliveries else None
 
 
-def _do_work_of_commit_hooks() -> None:
-    """Cancel orphaned children, finish batches, and queue the jobs that can continue. A TestCase never commits."""
-    batch_ids = counts.unfinished(after=0, limit=MAX_BATCHES_CHECKED_PER_CLAIM)
-    if batch_ids:
-        # A workflow's children are the members of its batches. Cancel those whose workflow has been cancelled.
-        hooks.cancel_children(children.discarded_parents(batch_ids))
-        finish.finish_batches(batch_ids)
+def _do_work_of_commit_hooks() -> Any:
+    """
+    Cancel orphaned children, finish batches, and queue the jobs that can continue. A TestCase never commits.
 
-    waking.wake_missed()  # Wake the workflows whose message has arrived.
-    compensations.Unsettled().sweep()  # A cancelled workflow may still have on_cancel() jobs to enqueue.
+    Return the row of `sql.SURVEY` after that work. A step that changes anything may make work for the later ones.
+    """
+    survey = sql.SURVEY.row()
+    if survey.batch_ids:
+        # A workflow's children are the members of its batches. Cancel those whose workflow has been cancelled.
+        cancelled_parents = children.discarded_parents(survey.batch_ids)
+        if cancelled_parents:
+            hooks.cancel_children(cancelled_parents)
+        if finish.finish_batches(survey.batch_ids) or cancelled_parents:
+            survey = sql.SURVEY.row()
+
+    if survey.has_unchecked:
+        waking.wake_missed()  # Wake the workflows whose message has arrived.
+        survey = sql.SURVEY.row()
+
+    # A cancelled workflow may still have on_cancel() jobs to enqueue.
+    if survey.has_compensations and compensations.Unsettled().sweep():
+        survey = sql.SURVEY.row()
 
     # Promote the parked jobs whose concurrency slot or uniqueness key is free. `eager` also does what is normally left to
     # the workers, such as moving expired jobs to their queues.
-    awaited_keys = {(row.waits_for, row.key) for row in sql.AWAITED_KEYS.rows()}
-    if awaited_keys:
-        promote(awaited_keys, eager=True)
+    if survey.awaited_keys:
+        promote({(waits_for, key) for waits_for, key in survey.awaited_keys}, eager=True)
+        survey = sql.SURVEY.row()
+    return survey
 
 
-def _levels_in_claim_order(queue_group: QueueGroupSpec) -> list[Level]:
-    """Return the levels that have jobs in the group's unpaused queues: by queue and priority, with suspects last."""
-    paused = paused_queues()
-    all_levels = [Level(row.queue, row.priority, row.suspect) for row in queues_sql.FIND_LEVELS.rows()]
-    served_queues = queue_group.choose(level.queue for level in all_levels)
+def _in_claim_order(levels: list[Level], queue_group: QueueGroupSpec) -> list[Level]:
+    """Return the levels that the group serves: by queue and priority, with suspects last."""
+    served_queues = queue_group.choose(level.queue for level in levels)
     rank_by_queue = {queue: rank for rank, queue in enumerate(served_queues)}
 
-    levels = [level for level in all_levels if level.queue in rank_by_queue and level.queue not in paused]
-    return sorted(levels, key=lambda level: (level.suspect, rank_by_queue[level.queue], -level.priority))
+    served = [level for level in levels if level.queue in rank_by_queue]
+    return sorted(served, key=lambda level: (level.suspect, rank_by_queue[level.queue], -level.priority))
 
 
-def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker: uuid.UUID) -> list[Delivery]:
+def _claim_rate_limited(
+    keys: list[str], queue_group: QueueGroupSpec, levels: list[Level], worker: uuid.UUID
+) -> list[Delivery]:
     """
-    Claim a job that is parked for a rate limit, if its token is due very soon and no ready job in `levels` precedes it.
+    Claim a job that is parked for one of these rate keys, if its token is due very soon and no ready job precedes it.
 
     Return a list with that job, or an empty one.
     """
-    keys = [row.key for row in sql.AWAITED_KEYS.rows() if row.waits_for == "rate"]
-    if not keys:
-        return []
-
     # A head is a key's first parked job in one queue. A Backlog puts heads into claim order, but offers only those that are
     # due. A test must not wait, so the heads that will be due `soon` are marked as due now.
     soon = time.monotonic() + RATE_AHEAD_SECONDS
@@ -136,19 +143,6 @@ def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker
         if deliveries:
             return deliveries
     return []
-
-
-def _queues_with_delayed_jobs(queue_group: QueueGroupSpec) -> list[str]:
-    """Return the group's unpaused queues that have a delayed job, or a parked job with a due time."""
-    paused = paused_queues()
-    queues = {row.queue for row in queues_sql.FIND_DELAYED_QUEUES.rows()}
-    queues |= {row.queue for row in FIND_DUE_QUEUES.rows()}
-    return [queue for queue in queue_group.choose(sorted(queues)) if queue not in paused]
-
-
-def paused_queues() -> set[str]:
-    """Return the queues whose jobs the helpers must leave alone, as a worker would."""
-    return {row.queue for row in sql.PAUSED.rows()}
 
 
 def skip_rate_waits() -> bool:

@@ -13,7 +13,7 @@ from django_pgbus.conf import ANY_QUEUE, database
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.testing import sql
-from django_pgbus.testing.claiming import paused_queues, skip_next_delay, skip_rate_waits
+from django_pgbus.testing.claiming import skip_next_delay, skip_rate_waits
 from django_pgbus.testing.inline import run_all
 from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import ChainResult
@@ -81,8 +81,7 @@ def _skip_next_wait(
     `steps_to_time_out` names the receive() and gather() steps that may time out, or is None for all.
     `skipped_breaker_waits` counts the skipped waits of each circuit breaker, of which only a limited number are allowed.
     """
-    paused = paused_queues()
-    waiting_jobs = [job for job in sql.WAITING_FAMILY.rows(ids=job_ids) if job.queue not in paused]
+    waiting_jobs = sql.WAITING_FAMILY.rows(ids=job_ids)
     if not waiting_jobs:
         return False
     # A job that is parked for a rate limit waits for a token instead of a due time, so `skip_next_delay()` cannot help it.

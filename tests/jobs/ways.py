@@ -135,8 +135,9 @@ def start(id):
     make_ready(id)
     found = operations.find(id)
     if (found.state, found.note) == ("parked", "rate"):  # A worker claims such a job where it waits.
+        keys = [key for waits_for, key in claiming.sql.SURVEY.row().awaited_keys if waits_for == "rate"]
         picked = pick_up(
-            claiming._claim_rate_limited(inline._task_queues(found.queue), [], requirements.UNREGISTERED_WORKER)
+            claiming._claim_rate_limited(keys, inline._task_queues(found.queue), [], requirements.UNREGISTERED_WORKER)
         )
     else:
         picked = constrained.claim_and_pick_up(
