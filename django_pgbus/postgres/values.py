@@ -18,9 +18,9 @@ T = TypeVar("T")
 # would account for a third of the cost of a short job.
 
 
-def numbers(values: Iterable[float | int]) -> str:
-    """Return an array literal of numbers."""
-    return _formatted("%r", tuple(values))
+def numbers(values: Iterable[float | None]) -> str:
+    """Return an array literal of numbers. None becomes NULL."""
+    return _formatted("%s", tuple(values)).replace("None", "NULL")
 
 
 def seconds(values: Iterable[float]) -> str:
@@ -64,7 +64,7 @@ def pieces(values: Sequence[str], max_count: int) -> list[slice]:
     return slices
 
 
-def _formatted(element_format: str, values: tuple[float, ...]) -> str:
+def _formatted(element_format: str, values: tuple[float | None, ...]) -> str:
     # One format operation for the whole array is faster than one per element.
     template = ",".join([element_format] * len(values))
     return "{" + template % values + "}"

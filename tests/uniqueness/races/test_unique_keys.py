@@ -371,7 +371,7 @@ def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch
     class FailsLater:
         def rows(self, **params):
             calls.append(params)
-            if len(calls) > 1 or len(params["queues"]) > 2:
+            if len(calls) > 1 or len(params["queues"].split(",")) > 2:
                 raise RuntimeError("no")
             return real.rows(**params)
 
