@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django_pgbus.doctor import permissions_sql
+from django_pgbus.limits import admission_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 
 # Every role may execute these by default, but a hardened server may have revoked that privilege.
@@ -27,10 +28,12 @@ CALLED_FUNCTIONS: Final = (
     "pg_terminate_backend",
     "pg_try_advisory_lock",
     "pg_try_advisory_xact_lock",
+    "pgbus_archive_success",
     "pgbus_attach_partition",
     "pgbus_create_log",
     "pgbus_detach_partition",
     "pgbus_drop_partition",
+    *admission_sql.FUNCTIONS,
 )
 VIEWS: Final = ("pg_locks",)
 # The roles under which Supabase's Data API runs the requests of anonymous and signed-in visitors.

@@ -20,6 +20,7 @@ from django.db import connection
 from django_pgbus.jobs.parked_sql import FIND_GIVING_WAY, GIVES_WAY_FROM
 from django_pgbus.postgres import Statement
 from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
+from tests.support.enqueue_functions import overread_by_functions
 from tests.support.plans import explained
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
@@ -121,6 +122,8 @@ def test_no_statement_reads_the_backlog(caller, shape, tables):
         if not is_exempt(name)
     }
     assert {name: scans for name, scans in found.items() if scans} == {}
+    for key in ("first", "second", "later"):
+        assert caller.do(overread_by_functions, key) == {}
 
 
 @pytest.mark.parametrize("waits_for", ["semaphore", "key"])

@@ -63,6 +63,10 @@ def test_undeclared_locks_are_detected() -> None:
     }
 
 
+def test_locks_inside_functions_are_detected() -> None:
+    assert tables_locked("SELECT pgbus_promote_new()") == {"semaphores", "blocked_executions"}
+
+
 def test_declared_locks_follow_the_lock_order() -> None:
     order = list(LOCK_ORDER)
     assert offenders(lambda statement: list(statement.locks) != sorted(statement.locks, key=order.index)) == {}

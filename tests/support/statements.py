@@ -12,6 +12,7 @@ from django.db import connections
 
 import django_pgbus
 from django_pgbus.breakers.sql import FORGIVE
+from django_pgbus.limits.admission_sql import FUNCTIONS
 from django_pgbus.limits.rate.sql import CLAIM_PROMOTED
 from django_pgbus.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams.logs_sql import ANY_LOG, LogStatement
@@ -56,16 +57,18 @@ def prepare(statement: Statement, alias: str = "default") -> str:
     return "" if result.status == 1 else result.error_message.decode()
 
 
-def archive_function() -> str:
-    """Return the SQL that creates the function which `SUCCEED_ONE` calls."""
-    return importlib.import_module("django_pgbus.migrations.0028_archive_function").ARCHIVE_SUCCESS
+def functions_called(sql: str) -> list[str]:
+    """Return the definitions of the functions for jobs that the SQL calls, directly or through each other."""
+    archive = importlib.import_module("django_pgbus.migrations.0028_archive_function").ARCHIVE_SUCCESS
+    known = FUNCTIONS | {"pgbus_archive_success": archive}
+    called = [known[name] for name in re.findall(r"(?<!FUNCTION )\b(\w+)\(", sql) if name in known]
+    return called + [inner for definition in called for inner in functions_called(definition)]
 
 
 def tables_locked(sql: str) -> set[str]:
-    """Return the tables whose existing rows the SQL changes or locks."""
+    """Return the tables whose existing rows the SQL changes or locks, also inside the functions that it calls."""
     text = re.sub(r"--[^\n]*", "", sql)
-    if "pgbus_archive_success(" in text:
-        text += archive_function()
+    text += "".join(functions_called(text)).replace("PERFORM", "SELECT")
     taken = set(re.findall(r"(?:UPDATE|DELETE FROM) pgbus_(\w+)", text))
     if "DO UPDATE" in text:
         taken.add(re.search(r"INSERT INTO pgbus_(\w+)", text)[1])  # type: ignore[index]

@@ -11,6 +11,7 @@ from django.db import ProgrammingError, transaction
 
 from django_pgbus import recurring, schedule
 from django_pgbus.doctor import permissions, server_sql, vacuum
+from django_pgbus.limits.admission_sql import FUNCTIONS
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
@@ -22,6 +23,7 @@ from django_pgbus.worker import sequences
 from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
+from tests.support.enqueue_functions import EVERY_WAY, enqueue_in_every_way
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import claim, complete, put
 from tests.support.sessions import execute, sessions
@@ -83,6 +85,17 @@ def test_the_grants_that_the_doctor_names_are_enough_for_jobs():
         ids = put(2)
         assert complete(*claim()) == set(ids)
         assert sequences.advance_all() == 0
+
+
+def test_the_grants_that_the_doctor_names_are_enough_for_jobs_with_rules():
+    functions = ", ".join(FUNCTIONS)
+    execute(f"REVOKE EXECUTE ON FUNCTION {functions} FROM PUBLIC")
+    try:
+        assert {name.partition("(")[0] for name in follow_the_doctor()} >= FUNCTIONS.keys()
+        with as_role():
+            assert enqueue_in_every_way("a") == EVERY_WAY
+    finally:
+        execute(f"GRANT EXECUTE ON FUNCTION {functions} TO PUBLIC")
 
 
 def test_the_grants_that_the_doctor_names_are_enough_for_schedules():

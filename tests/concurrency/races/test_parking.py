@@ -344,7 +344,7 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
 @pytest.mark.parametrize("task", [unique_and_one, unique_or_error], ids=["block", "raise"])
 def test_an_enqueue_with_a_lost_commit_reply_keeps_its_job_and_locks(task, monkeypatch):
     """The caller sees an error and the job is there: key and slot are kept beside it, and it runs."""
-    name = "SEND_UNIQUE_WITH_SLOT" if task is unique_and_one else "ADMIT"
+    name = "SEND_WITH_SLOT" if task is unique_and_one else "ADMIT"
     real = getattr(admission_sql, name)
 
     class LosesItsReply:

@@ -10,7 +10,7 @@ from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from tests.support.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
 from tests.support.guards import outcome_of, run_without_blocking, started, waits
-from tests.support.mutations import combined_mutations, fails_if, without
+from tests.support.mutations import combined_mutations, fails_if, without, without_in_function
 from tests.support.queueing import COMMITTED, complete, dead_letter, state
 from tests.support.sessions import sessions
 
@@ -52,7 +52,9 @@ def test_two_concurrent_redrives_requeue_the_job_once():
 
 LETS_ALL_IN = combined_mutations(
     without("ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")),
-    without("SEND_UNIQUE", ("FROM taken", "FROM asked")),
+    without_in_function(
+        "pgbus_send_unique", ("IF job_id IS NULL THEN", "job_id := coalesce(job_id, 0); IF false THEN")
+    ),
 )
 
 

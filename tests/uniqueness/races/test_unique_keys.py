@@ -38,7 +38,7 @@ from tests.support.constrained import (
 )
 from tests.support.factories import UniquenessKeyFactory
 from tests.support.guards import outcome_of, run_without_blocking, started, waits
-from tests.support.mutations import fails_if, without
+from tests.support.mutations import fails_if, without, without_in_function
 from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.support.sessions import execute, sessions
 from tests.support.settlements import completer, dead_lettered, retry, success, superseded  # noqa: F401  (fixtures)
@@ -46,14 +46,14 @@ from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-LETS_ALL_IN = "SEND_UNIQUE", ("FROM taken", "FROM asked")
+LETS_ALL_IN = "pgbus_send_unique", ("IF job_id IS NULL THEN", "job_id := coalesce(job_id, 0); IF false THEN")
 
 
 # --- enqueue against enqueue and settlement -----------------------------------------------------------
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])
-@fails_if(without(*LETS_ALL_IN))
+@fails_if(without_in_function(*LETS_ALL_IN))
 def test_an_enqueue_waits_for_the_transaction_that_holds_its_key_and_wins_or_is_refused(end):
     enqueue(unique, "other")
     with sessions(2) as (ann, bob):
