@@ -68,7 +68,6 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W035  Celery's worker has its own settings module
     W036  code reads Celery's broker directly
     W037  Django no longer uses psycopg2
-    W038  a concurrency limit is on an event handler
     W040  CELERY_BEAT is set while django-celery-beat is installed
     W041  celery-singleton keeps its locks at the broker's URL
     I001  pgbus overrides the `runworker` command of Channels

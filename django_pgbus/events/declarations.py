@@ -7,7 +7,7 @@ A handler's *terms* are the options that a release stores for it. Its name is it
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+from typing import Any, Final
 
 from django.apps import apps
 
@@ -28,13 +28,15 @@ _imported_for_lookup: Final[dict[str, Handler]] = {}
 
 def terms_of(handler: Handler) -> Terms:
     """Return what to store. The path is included, because it identifies the handler if its `name` changes."""
-    terms = {
+    terms: dict[str, Any] = {
         "patterns": sorted(handler.patterns),
         "queue": handler.queue,
         "priority": handler.priority,
         "idempotent": handler.idempotent,
         "path": handler.path,
     }
+    if handler.limit:
+        terms[handler.limit.option] = handler.limit.bind(key="", name="").terms()
     return {**terms, "sensitive": sorted(handler.policy.sensitive)} if handler.policy.sensitive else terms
 
 
@@ -139,3 +141,6 @@ HANDLERS: Final[Kind] = Kind(
     renaming=Renaming(active=_subscribed, traits=_traits, option=lambda name: f'name="{name}"'),
 )
 KINDS: Final = (HANDLERS,)
+# A handler can declare a limit, so `tasks/rules.py` also looks for a job's rules under this kind, and with this function.
+TASK_KINDS: Final = (HANDLERS.name,)
+find_rule_owner = handler_named

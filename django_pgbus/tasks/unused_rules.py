@@ -1,4 +1,4 @@
-"""Find the rule decorators whose function never became a task. Only `@task` reads a rule, so they have no effect."""
+"""Find the rule decorators that have no effect: `@task` uses any rule, and `@subscribe` only a concurrency limit."""
 
 from __future__ import annotations
 
@@ -34,10 +34,11 @@ def add(function: Any, decorator: str) -> None:
     _unused.add(decoration)
 
 
-def mark_used(function: Any) -> None:
-    """Keep the system check pgbus.E038 from reporting the rules of a function that has become a task."""
+def mark_used(function: Any, only: str | None = None) -> None:
+    """Keep the system check pgbus.E038 from reporting a function's rules, or `only` that of one decorator."""
     for decoration in _decorations(function):
-        _unused.discard(decoration)
+        if only in (None, decoration.decorator):
+            _unused.discard(decoration)
 
 
 def find() -> list[Decoration]:

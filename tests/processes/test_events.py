@@ -15,7 +15,7 @@ from django_pgbus.events import reconciling, subscriptions
 from django_pgbus.events.handlers import handlers
 from tests.events.examples import a_handler
 from tests.processes.support import tasks
-from tests.processes.support.harness import count, execute, finished, runs, suspend, until, value
+from tests.processes.support.harness import count, execute, finished, runs, suspend, until, value, when
 from tests.settings import WORKER_APPS
 from tests.support import stored
 
@@ -34,7 +34,7 @@ def worker(runworker):
         said.setdefault("pgbus", {"VISIBILITY_TIMEOUT": lease, "MAX_ATTEMPTS": 3, "BACKOFF_BASE": 0.1})
         started = runworker(*arguments, settings=SUBSCRIBERS, **said)
         started.ready(processes)
-        until(lambda: len(execute("SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", f"{MODULE}.%")) == 6)
+        until(lambda: len(execute("SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", f"{MODULE}.%")) == 7)
         return started
 
     return start
@@ -282,3 +282,26 @@ def test_an_event_that_nobody_subscribed_to_is_counted_and_the_counts_are_summed
     until(lambda: execute("SELECT status, name, amount FROM pgbus_event_counts") == [("unrouted", "nobody.listens", 5)])
     assert count("pgbus_messages") == 0
     assert w.stop() == 0
+
+
+@pytest.mark.parametrize("pool", ["thread", "process"])
+def test_a_limited_handler_keeps_its_slot_through_a_kill_and_a_long_run(worker, holding, pool):
+    worker("--threads=2", f"--pool={pool}", lease=LEASE)
+    with holding("first"):
+        published("limited", key="a", name="first", dies=1)
+        until(lambda: runs("first", "began") == 2)
+        leased_until = until(lambda: value("SELECT leased_until FROM pgbus_semaphore_slots"))
+        published("limited", key="a", name="second")
+        until(lambda: count("pgbus_blocked_executions") == 1)
+        until(lambda: value("SELECT leased_until FROM pgbus_semaphore_slots") > leased_until)
+    published("limited", key="b", name="other")
+    until(lambda: count("pgbus_archive") == 3)
+    assert when("first", "ended") < when("second", "began")
+    assert count("pgbus_semaphore_slots") == 0
+
+
+def test_a_limited_handler_that_kills_its_child_at_once_frees_its_slot_as_a_dead_letter(worker):
+    worker("--threads=1", "--pool=process", pgbus={"MAX_ATTEMPTS": 1})
+    published("limited", key="a", name="deadly", dies=1)
+    until(lambda: count("pgbus_dead_letters") == 1)
+    assert count("pgbus_semaphore_slots") == 0

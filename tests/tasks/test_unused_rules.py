@@ -7,7 +7,7 @@ from unittest import mock
 from weakref import WeakSet
 
 import pytest
-from django.core.checks import ERROR, WARNING
+from django.core.checks import ERROR
 
 from django_pgbus import (
     circuit_breaker,
@@ -63,8 +63,8 @@ def reported():
 def test_a_rule_that_no_task_uses_is_reported(rule, kind, is_above):
     inner, outer = (KINDS[kind], RULES[rule]) if is_above else (RULES[rule], KINDS[kind])
     declared = outer(inner(function("message")))
-    is_warning = (rule, kind) == ("limit", "event handler")
-    assert reported() == [("pgbus.W038", WARNING) if is_warning else ("pgbus.E038", ERROR)], declared
+    is_used = (rule, kind) == ("limit", "event handler")
+    assert reported() == ([] if is_used else [("pgbus.E038", ERROR)]), declared
 
 
 def test_the_error_stops_a_worker():

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from datetime import UTC, datetime, timedelta
+from uuid import UUID
 
 import pytest
 
-from tools.chaos.event_checks import IDEMPOTENT, Ran, differences, repeats
+from tools.chaos.event_checks import IDEMPOTENT, Ran, differences, over_the_limit, repeats
 
 pytestmark = pytest.mark.release
 
@@ -65,3 +66,21 @@ def test_copies_of_an_event_are_one_run_for_an_idempotent_handler(handler):
 def test_missing_and_surplus_runs_are_reported():
     found = differences("x", Counter(a=1, b=2, d=1), Counter(a=1, b=1, c=1, d=1))
     assert sorted(found) == ["x 0 times instead of 1: c", "x 2 times instead of 1: b"]
+
+
+@pytest.mark.parametrize(
+    ("ended", "event", "kills", "is_wrong"),
+    [
+        (2, 0, [], False),
+        (5, 0, [], True),
+        (None, 0, [], True),
+        (5, 1, [], False),  # another key
+        (None, 0, [kill(2)], False),
+        (5, 0, [kill(9)], True),
+        (5, 0, [kill(3, pid=2)], False),
+    ],
+)
+def test_runs_of_one_key_overlap_only_after_a_fault(ended, event, kills, is_wrong):
+    first = run(1, ended, event=UUID(int=0), handler="limited")
+    second = run(3, 4, event=UUID(int=event), handler="limited", pid=2)
+    assert bool(over_the_limit([second, first], kills)) == is_wrong

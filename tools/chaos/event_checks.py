@@ -1,4 +1,4 @@
-"""Check how often each handler handled each event, and whether a fault explains each repeated run."""
+"""Check how often each handler handled each event, and whether a fault explains each repeated or overlapping run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tools.chaos import event_handlers
 PATHS: Final = {
     function.__name__: f"{event_handlers.__name__}.{function.__name__}" for function in event_handlers.HANDLERS
 }
-IDEMPOTENT: Final = ("idempotent", "both")
+IDEMPOTENT: Final = ("idempotent", "both", "limited")
 
 # PostgreSQL may still run a statement that a process sent just before it was killed.
 LATE: Final = timedelta(seconds=1)
@@ -105,6 +105,27 @@ def repeats(runs: Iterable[Ran], kills: Sequence[Kill]) -> tuple[dict[str, int],
             if not (_killed_in(run, kills, following) or _overtook(run, kills, following)):
                 unexplained.append(f"{run} was not killed, and is followed by {following}")
     return dict(repeated), with_an_end, unexplained
+
+
+def over_the_limit(runs: Iterable[Ran], kills: Sequence[Kill]) -> list[str]:
+    """
+    Return each pair of runs of the limited handler that had one key at once without a cause.
+
+    A fault may have cost the earlier run its slot, or have held up the later one until it had lost its own.
+    """
+    found = []
+    active: dict[str, list[Ran]] = {}
+    for run in sorted((run for run in runs if run.handler == "limited"), key=lambda run: run.began):
+        key = event_handlers.key_of(run.event)
+        others = [
+            other
+            for other in active.get(key, [])
+            if (other.ended is None or other.ended > run.began) and not _killed_in(other, kills, run)
+        ]
+        if not any(pid == run.pid and after <= run.began <= before + LATE for pid, after, before in kills):
+            found += [f"{key}: {run} began beside {other}" for other in others]
+        active[key] = [*others, run]
+    return found
 
 
 def _overtook(run: Ran, kills: Sequence[Kill], following: Ran | None) -> bool:

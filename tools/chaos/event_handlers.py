@@ -1,5 +1,5 @@
 """
-The four event handlers and their tables.
+The five event handlers and their tables.
 
 The transactional handlers insert a row into a ledger. The others record their start and end on a separate connection.
 """
@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from django.db import connection
 
-from django_pgbus import subscribe
+from django_pgbus import limits_concurrency, subscribe
 from tools.chaos.recording import note
 
 TOPIC: Final = "chaos.happened"
@@ -37,6 +37,7 @@ BEGAN: Final = """
 """
 ENDED: Final = "UPDATE chaos_event_runs SET ended = clock_timestamp() WHERE run = %s::uuid AND ended IS NULL"
 MOST: Final = 100  # attempts: the kills are many
+KEYS: Final = 3  # of the handler with a limit
 
 
 def _books(event: Any, handler: str) -> None:
@@ -74,4 +75,15 @@ def both(event: Any) -> None:
     _books(event, "both")
 
 
-HANDLERS: Final = (transactional, plain, idempotent, both)
+def key_of(event_id: uuid.UUID) -> str:
+    """Return the concurrency key under which `limited` handles an event."""
+    return f"events-{event_id.int % KEYS}"
+
+
+@limits_concurrency(to=1, key=lambda event: key_of(event.id))
+@subscribe("chaos.happened", idempotent=True, max_attempts=MOST)
+def limited(event: Any) -> None:
+    _notes(event, "limited")
+
+
+HANDLERS: Final = (transactional, plain, idempotent, both, limited)

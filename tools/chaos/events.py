@@ -1,4 +1,4 @@
-"""Events in the chaos run: four handlers, and some events that are published twice."""
+"""Events in the chaos run: five handlers, and some events that are published twice."""
 
 from __future__ import annotations
 
@@ -32,15 +32,22 @@ def check(causes: Causes) -> dict[str, list[str]]:
     Return the violations by check.
 
     `events` fails if a handler did not finish a published event as often as it should, and `event-effects` if a
-    transactional handler did not take effect that often. `event-claims` fails if a run was repeated without a cause.
+    transactional handler did not take effect that often. `event-claims` fails if a run was repeated without a cause,
+    and `event-limit` if two runs of the limited handler had one key at once.
     """
     published = Counter(event for (event,) in execute("SELECT event FROM chaos_published"))
     kills = causes.kills(REPEATS)
-    _, _, unexplained = event_checks.repeats(event_checks.noted(), kills)
+    runs = event_checks.noted()
+    _, _, unexplained = event_checks.repeats(runs, kills)
     ledger, others = [], []
     for line in event_checks.wrong(published):
         (ledger if "in the ledger" in line else others).append(line)
-    return {"events": others, "event-effects": ledger, "event-claims": unexplained}
+    return {
+        "events": others,
+        "event-effects": ledger,
+        "event-claims": unexplained,
+        "event-limit": event_checks.over_the_limit(runs, kills),
+    }
 
 
 def workload() -> dict[str, int]:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 from typing import Any
 
 from django.db import connections
 
-from django_pgbus import subscribe
+from django_pgbus import limits_concurrency, subscribe
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from tests.processes.support.tasks import arecord, record, sleep, value_of
 
@@ -49,6 +51,18 @@ def trips(event: Any) -> None:
 class Mail:
     def handle(self, event: Any) -> None:
         record(f"mail {event.topic}", "ran")
+
+
+@limits_concurrency(to=1, key=lambda event: event.payload["key"])
+@subscribe("limited", backoff=at_once)
+def limited(event: Any) -> None:
+    """With `dies` in the payload, kill the process on that many runs."""
+    name = event.payload["name"]
+    record(name, "began")
+    if event.payload.get("dies") and value_of(name, "began") <= event.payload["dies"]:
+        os.kill(os.getpid(), signal.SIGKILL)
+    sleep(name, 0)
+    record(name, "ended")
 
 
 def not_subscribed(event: Any) -> None: ...

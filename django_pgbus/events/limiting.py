@@ -1,0 +1,78 @@
+"""
+The concurrency limit of an event handler: check its declaration, and compute the key of an event.
+
+A publisher does not import handlers, so a published job has no key. The first worker that reaches the job computes one.
+It is then too late to refuse the event or to know its place in an order, so a handler's limit can only make jobs wait.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from django_pgbus.concurrency.policy import Limit
+from django_pgbus.events.event import Event
+from django_pgbus.exceptions import InvalidHandler, InvalidKey
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import unused_rules
+from django_pgbus.tasks.calls import call_error
+from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE
+from django_pgbus.tasks.rules import PLACEHOLDER_IN_KEY
+
+_EXAMPLE = "key=lambda event: f\"payout-{event.payload['id']}\""
+
+
+def declared_limit(decorated: Any, path: str) -> Limit | None:
+    """Return the limit of a decorated function or class, if any. Raise InvalidHandler if a handler cannot have it."""
+    limit: Limit | None = getattr(decorated, OPTIONS_ATTRIBUTE, {}).get(Limit.option)
+    if limit is None:
+        return None
+    unused_rules.mark_used(decorated, only=Limit.decorator)
+    if problem := _problem(limit):
+        raise InvalidHandler(f"limits_concurrency on the event handler {path} {problem}.")
+    return limit
+
+
+def _problem(limit: Limit) -> str | None:
+    if limit.ordered:
+        return (
+            "cannot have ordered=True, because events have no order. Remove it to handle one event of a key at a time. "
+            "For order, enqueue an ordered task where you publish the event, or use a stream with consume(key=...)"
+        )
+    if limit.may_reject:
+        return (
+            f"cannot have on_conflict={limit.on_conflict!r}, because a published event is never refused. Remove it to "
+            "let the event wait, or enqueue a task with that option from the handler"
+        )
+    if isinstance(limit.key, str) and PLACEHOLDER_IN_KEY.search(limit.key):
+        return (
+            f"has the key {short_repr(limit.key)}, which seems to refer to the event, but a string is the same key for "
+            f"all events. Choose another string, or pass a function, such as {_EXAMPLE}"
+        )
+    if callable(limit.key) and (inspect.iscoroutinefunction(limit.key) or call_error(limit.key, positional=1)):
+        return f"needs a synchronous key function that takes only the event, such as {_EXAMPLE}"
+    return None
+
+
+def key_of(function: Callable[..., str], event: Event, path: str) -> str:
+    """Return the key that the handler at `path` computes for an event. Raise InvalidKey if that fails."""
+    try:
+        key = function(event)
+    except Exception as error:
+        raise InvalidKey(
+            f"The key of limits_concurrency on {path} could not be computed ({type(error).__name__}). The key function "
+            f"gets the event, as in {_EXAMPLE}."
+        ) from error
+
+    problem = key_problem(key)
+    # A function such as `lambda payout_id: f"payout-{payout_id}"` would give each event its own key, and limit nothing.
+    if not problem and repr(event) in key:
+        problem = "contains the whole event"
+    if problem:
+        raise InvalidKey(
+            f"The key computed by limits_concurrency on {path} {problem}. The key function gets the event and must "
+            f"return a non-empty string, as in {_EXAMPLE}."
+        )
+    return key

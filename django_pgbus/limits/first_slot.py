@@ -1,0 +1,61 @@
+"""
+Give a claimed job both its concurrency limit and a free slot, so that it can run without being parked first.
+
+An event handler's job needs this, because its key is computed only after its claim.
+"""
+
+from __future__ import annotations
+
+from django.db import OperationalError
+
+from django_pgbus.concurrency.policy import BoundLimit
+from django_pgbus.concurrency.semaphore_slots import min_lease_seconds
+from django_pgbus.jobs import blocked_executions
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.limits import first_slot_sql as sql
+from django_pgbus.limits.admission_single import LOCK_TIMEOUT
+from django_pgbus.postgres import is_conflict
+from django_pgbus.postgres.after_commit import in_autocommit
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.rules import as_declared_now
+
+
+def take(delivery: Delivery, gained: Constraints) -> bool:
+    """
+    If a slot is free, store it and the job's new constraints, and return True. Otherwise the caller must park the job.
+
+    Locks: messages (skipping), semaphores (skipping).
+    """
+    stored_limit = gained.get(BoundLimit)
+    assert stored_limit is not None
+    # During a deploy, the running workers may declare a stricter limit than this process, and theirs then applies.
+    limit = as_declared_now(delivery.task, stored_limit, enqueued_at=None)
+    assert limit is not None  # Without `enqueued_at`, a rule never counts as removed.
+
+    try:
+        rows = sql.TAKE.rows(
+            id=delivery.id,
+            delivery=delivery.delivery,
+            claimed_at=delivery.claimed_at,
+            queue=delivery.queue,
+            constraints=gained.text(),
+            key=limit.key,
+            name=limit.name,
+            to=limit.to,
+            highest=limit.highest,
+            duration=limit.duration,
+            min_lease=min_lease_seconds(),
+            lock_timeout=LOCK_TIMEOUT if in_autocommit() else None,  # A timeout would abort a test's transaction.
+        )
+    except OperationalError as error:
+        if is_conflict(error):
+            return False
+        raise
+    if not rows:
+        return False
+
+    delivery.constraints = gained.text()
+    # Other processes have skipped the key while its semaphore was locked, and rely on this one to offer its other slots.
+    if rows[0].slots > 1:
+        blocked_executions.promote_after_commit([(limit.waits_for, limit.key)])
+    return True
