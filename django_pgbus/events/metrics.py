@@ -9,7 +9,7 @@ from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
 
 COPIES: Final = Metric(
     "pgbus_event_copies",
-    "Jobs that deliver an event to a handler, by state: ready, running, delayed or dead.",
+    "Jobs that deliver an event to a handler, by state: ready, running, delayed, parked or dead.",
     ("state",),
     bounded=True,
 )
@@ -18,7 +18,7 @@ COPIES: Final = Metric(
 def read_events(readings: Readings) -> None:
     """Set readings that are lower bounds if a table has more than `stats.MAX_COUNT` copies."""
     counts = stats.counts()
-    for state in ("ready", "running", "delayed", "dead"):
+    for state in ("ready", "running", "delayed", "parked", "dead"):
         readings.set(COPIES, getattr(counts, state), state)
 
 

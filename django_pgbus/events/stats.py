@@ -36,6 +36,7 @@ class Counts:
     ready: Count
     running: Count
     delayed: Count
+    parked: Count
     dead: Count
     processed: Count
     succeeded: Count
@@ -99,7 +100,7 @@ class SubscriptionStats:
 
 
 def counts() -> Counts:
-    """Count the copies in each state with one query. Parked copies are not counted."""
+    """Count the copies in each state with one query."""
     row = stats_sql.COUNTS.row(limit=MAX_COUNT)
     # Ready and running jobs share a table. If counting it stopped at the limit, an unread job may be either.
     is_lower_bound = row.in_line > MAX_COUNT
@@ -107,6 +108,7 @@ def counts() -> Counts:
         ready=Count.capped(row.ready, MAX_COUNT, more=is_lower_bound),
         running=Count.capped(row.running, MAX_COUNT, more=is_lower_bound),
         delayed=Count.capped(row.delayed, MAX_COUNT),
+        parked=Count.capped(row.parked, MAX_COUNT),
         dead=Count.capped(row.dead, MAX_COUNT),
         processed=Count.capped(row.processed, MAX_COUNT),
         succeeded=Count.capped(row.succeeded, MAX_COUNT, more=row.processed > MAX_COUNT),

@@ -75,6 +75,16 @@ COUNTS = Statement(
            (
                SELECT count(*)
                FROM (
+                   SELECT parked.id
+                   FROM pgbus_blocked_executions AS parked
+                   WHERE parked.event_id IS NOT NULL
+                   ORDER BY parked.event_id, parked.id
+                   LIMIT %(limit)s::int + 1
+               ) AS counted
+           ) AS parked,
+           (
+               SELECT count(*)
+               FROM (
                    SELECT letter.id
                    FROM pgbus_dead_letters AS letter
                    WHERE letter.event_id IS NOT NULL

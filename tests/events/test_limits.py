@@ -12,6 +12,7 @@ import pytest
 from django.contrib.auth.models import Group
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
 
 from django_pgbus import (
     InvalidHandler,
@@ -26,7 +27,7 @@ from django_pgbus import (
     task,
 )
 from django_pgbus.concurrency import operations
-from django_pgbus.events import subscriptions
+from django_pgbus.events import metrics, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.execution import runnable
 from django_pgbus.execution.executor import Executor, JobRun
@@ -37,6 +38,7 @@ from django_pgbus.limits import concurrency_stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, ProcessedEvent, Slot
 from django_pgbus.queues.message import Level, identity_of
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.tasks.redriving import redrive
 from django_pgbus.testing import deliver_published, enqueued, published, run_enqueued
@@ -430,6 +432,16 @@ def test_release_lets_the_parked_event_go_first():
         (holder.id, "succeeded"),
     ]
     assert_nothing_is_held()
+
+
+def test_the_events_page_and_the_metrics_count_parked_events(admin_client):
+    set_concurrency_limit("payout-1", 0)
+    park("limited.above")
+    cards = admin_client.get(reverse("admin:pgbus_subscription_changelist")).context["cards"]
+    assert {card["label"]: card["number"] for card in cards}["parked"] == "1"
+    readings = mock.Mock()
+    metrics.read_events(readings)
+    readings.set.assert_any_call(metrics.COPIES, Count(1), "parked")
 
 
 def test_the_test_helpers_list_a_parked_event_as_an_event():
