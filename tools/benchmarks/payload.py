@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any, Final
 
 ARGUMENTS: Final[dict[str, Any]] = {"user_id": 123456, "email": "someone@example.com", "note": "x" * 30, "n": 7}
-TEXT: Final = json.dumps({"args": [], "kwargs": ARGUMENTS}, separators=(",", ":"))
