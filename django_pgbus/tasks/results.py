@@ -24,12 +24,10 @@ from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, T
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
-from django_pgbus.jobs import replaced
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, FoundJobRow
 from django_pgbus.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
-from django_pgbus.tasks.rules import merging_rule
 from django_pgbus.tasks.task import as_stored, missing_task, with_options
 
 STATUS: Final = {
@@ -85,15 +83,6 @@ def job_id_of(result_or_id: object) -> int | None:
             message += " Make one call for each job."
         raise TypeError(message)
     return parsed_id(result_or_id)
-
-
-def id_that_runs(result_or_id: object) -> int | None:
-    """Return the id as `job_id_of()` does or, for a debounced call that was merged, that of the job which runs for it."""
-    id = job_id_of(result_or_id)
-    if id is None or (isinstance(result_or_id, TaskResult) and merging_rule(result_or_id.task) is None):
-        return id
-    job = replaced.job_that_runs(id)
-    return job.id if job else id
 
 
 def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -> AnyTaskResult:

@@ -10,6 +10,7 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import ANY_QUEUE, database
+from django_pgbus.jobs import replaced
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.testing import sql
@@ -120,8 +121,8 @@ def _job_ids(result: object) -> list[int]:
             f"run_workflow() needs a job of a PgbusBackend, got a result of backend {result.backend!r}. Use "
             "PgbusBackend in the TASKS setting of your tests."
         )
-    id = results.id_that_runs(result)
-    return [] if id is None else [id]
+    id = results.job_id_of(result)
+    return [] if id is None else [replaced.last_successors([id]).get(id, id)]
 
 
 def _step_names(time_out: object) -> list[str] | None:

@@ -25,6 +25,7 @@ from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits.concurrency_stats import parked_among
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.values import in_pages
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.filters import JobFilter
@@ -162,8 +163,7 @@ class JobAction:
         """Return the ids of the jobs to which the action applies, in ascending order, and tally the others as unchanged."""
         ascending = sorted(ids)
         accepted_ids: list[int] = []
-        for start in range(0, len(ascending), JOBS_PER_READ):
-            batch = ascending[start : start + JOBS_PER_READ]
+        for batch in in_pages(ascending, JOBS_PER_READ):
             accepted_ids += sorted(job.id for job in self.select(batch, terms, tally, kept=accepted_ids))
         return accepted_ids
 

@@ -32,6 +32,7 @@ from django_pgbus.management.cli.options import (
     read_limit,
     read_text,
 )
+from django_pgbus.postgres.values import in_pages
 from django_pgbus.reporting import export, job_status, search
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
@@ -145,8 +146,7 @@ def _explain_end_of_scan(terminal: Terminal, scan: _Scan, filter: JobFilter) -> 
 
 def _job_documents(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[Document]:
     """Yield each job's document. The arguments are read for one page of jobs at a time."""
-    for start in range(0, len(jobs), stats.MAX_PAGE_SIZE):
-        page = jobs[start : start + stats.MAX_PAGE_SIZE]
+    for page in in_pages(jobs, stats.MAX_PAGE_SIZE):
         previews = search.argument_previews(page)
         for job in page:
             exception = job.exception and exception_class(job.exception)
