@@ -370,7 +370,7 @@ def test_cancelling_another_workflow_gains_no_statement():
     job = start(lambda: workflows.sleep("s", 900))
     with CaptureQueriesContext(connection) as queries:
         operations.cancel([int(job.id)])
-    assert len([query for query in queries if "SAVEPOINT" not in query["sql"]]) == 4  # ready, running, delayed, parked
+    assert len([query for query in queries if "SAVEPOINT" not in query["sql"]]) == 3  # ready, running, delayed
 
 
 @COMMITTED
