@@ -210,7 +210,7 @@ class TwoConnections(TransactionTestCase):
         send_webhook(b"failed")
         with sessions() as worker:
             with transaction.atomic():
-                update_payout(Event(topic="payouts.changed", payload={"payout": "po_1"}))
+                update_payout(Event(topic="payouts.changed", payload={"id": "po_1"}))
                 running = worker.begin(deliver_published)
                 worker.wait_until_blocked()
                 self.assertEqual(gateway.payout_status.call_count, 1)
