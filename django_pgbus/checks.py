@@ -97,7 +97,7 @@ from django.utils.module_loading import import_string
 
 from django_pgbus import features
 from django_pgbus.conf import database, database_alias, get_settings, has_postgres, problems
-from django_pgbus.reprs import first_few
+from django_pgbus.utils.reprs import first_few
 
 OLDEST_POSTGRES: Final = 15
 

@@ -20,8 +20,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 from django.db import connections, router
 
-from django_pgbus.durations import as_seconds, parse_seconds
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.durations import as_seconds, parse_seconds
+from django_pgbus.utils.reprs import short_repr
 
 ANY_QUEUE = "*"
 EVENT_QUEUE = "@"  # as in "@default"

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, NamedTuple
 
-from django_pgbus.durations import as_seconds
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 
 
 class PgbusError(Exception):

@@ -40,8 +40,8 @@ from typing import Any, Final
 from asgiref.sync import async_to_sync, sync_to_async
 from django import dispatch
 
-from django_pgbus.interrupts import shielded
-from django_pgbus.reprs import for_log
+from django_pgbus.utils.interrupts import shielded
+from django_pgbus.utils.reprs import for_log
 
 RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver raises SystemExit
 

@@ -17,7 +17,7 @@ INTRO = """# The package
 SECTIONS = {
     "The core: start here": "uniqueness concurrency limits events streams worker admin",
     "A job's way: the engine": "tasks formats jobs queues execution postgres",
-    "Around each job": "isolation releases log plugins",
+    "Around each job": "isolation releases log plugins utils",
     "What operators see and do": "reporting actions doctor management observability",
     "Optional features": "schedules batches workflows breakers failure_tasks progress joblogs insights live brokers contrib",
     "For a project's development": "testing embedded",

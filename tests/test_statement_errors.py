@@ -37,7 +37,7 @@ def error_of(sql):
             "CREATE FUNCTION pg_temp.refuse(key text) RETURNS void LANGUAGE plpgsql AS $$ BEGIN RAISE 'no %', key; END $$"
         )
     with pytest.raises(DatabaseError) as caught, transaction.atomic():
-        Statement(sql=sql).count(key=KEY)
+        Statement(sql=sql).execute(key=KEY)
     assert KEY in str(caught.value)
     return caught.value
 

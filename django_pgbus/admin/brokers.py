@@ -53,7 +53,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         relays = stats.relays()
         snapshot = job_status.read_snapshot()
         # A message that an inbox gives up becomes a dead letter of the task RECEIVE_AGAIN.
-        dead_url = self.link(request, DeadLetter, q=RECEIVE_AGAIN)
+        dead_url = self.url_if_permitted(request, DeadLetter, q=RECEIVE_AGAIN)
         return {
             "title": _("Brokers"),
             "origin": config.origin,
@@ -80,7 +80,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
         return {
             **row,
-            "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
+            "url": self.url_if_permitted(request, StreamLog, "change", stream.id, group=group.name),
             "standing": stream_labels.standing(stream, group, snapshot.workers),
             "holds": list(stream_labels.holds(group, snapshot)),  # sentences on what keeps the group from advancing
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),

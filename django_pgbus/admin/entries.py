@@ -31,7 +31,7 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres.tenants import serves_tenant
 from django_pgbus.queues.models import DeadLetter, Delayed
-from django_pgbus.reprs import escaped
+from django_pgbus.utils.reprs import escaped
 
 if TYPE_CHECKING:
     from django_pgbus.admin.jobs.actions import JobActionAdmin

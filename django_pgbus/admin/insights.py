@@ -101,7 +101,7 @@ class InsightsAdmin(SinglePageAdmin, InsightsEntry):
         )
         queues = stats.by_queue(filters.window, most=MAX_QUEUES + 1, task=filters.task, queue=filters.queue)
         points = stats.series(filters.window, filters.task, filters.queue)
-        errors_url = self.link(request, Error)
+        errors_url = self.url_if_permitted(request, Error)
         slowdowns = stats.slowdowns(filters.window, task=filters.task, queue=filters.queue)
         task_rows = [_row(runs, filters, "task", errors_url) for runs in tasks]
         queue_rows = [_row(runs, filters, "queue", errors_url) for runs in queues]

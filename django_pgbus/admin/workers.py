@@ -52,7 +52,7 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
         """Return a row for each worker, with links to its jobs if the user may view those."""
         snapshot = job_status.read_snapshot()
         jobs_by_worker = running_jobs()
-        jobs_url = self.link(request, Message)
+        jobs_url = self.url_if_permitted(request, Message)
         rows = [
             _row_with_jobs(worker, jobs_by_worker.get(worker.id, NO_JOBS), snapshot, jobs_url)
             for worker in mark_gone(snapshot.workers)

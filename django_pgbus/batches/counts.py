@@ -48,10 +48,10 @@ def count(
     counters = {"added": Counter(added), "succeeded": Counter(succeeded), "failed": Counter(failed)}
     ids = sorted({id for counter in counters.values() for id in counter if id is not None})
     if len(ids) == 1:
-        sql.COUNT_ONE.count(batch=ids[0], **{column: counter[ids[0]] for column, counter in counters.items()})
+        sql.COUNT_ONE.execute(batch=ids[0], **{column: counter[ids[0]] for column, counter in counters.items()})
     elif ids:
         arrays = {column: [counter[id] for id in ids] for column, counter in counters.items()}
-        sql.COUNT.count(batches=ids, **arrays)
+        sql.COUNT.execute(batches=ids, **arrays)
 
 
 def totals(ids: Iterable[int]) -> list[BatchTotals]:

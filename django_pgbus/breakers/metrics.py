@@ -15,7 +15,7 @@ METRICS: Final = (
 
 def read(readings: Readings) -> None:
     """Set the gauge, which is a lower bound if more than `MAX_COUNT` breakers are open."""
-    readings.set_each(METRICS, Count.capped(sql.OPEN.count(keys=None, limit=MAX_COUNT + 1)))
+    readings.set_each(METRICS, Count.capped(sql.OPEN.execute(keys=None, limit=MAX_COUNT + 1)))
 
 
 SECTIONS: Final = (Section(name="breakers", title="Circuit breakers", metrics=METRICS, read=read),)

@@ -9,12 +9,12 @@ from typing import Any, Final, Self
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import ngettext
 
-from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.jobs.constraints import Bound, Formats, Texts
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.policy import ExceptionClasses
 from django_pgbus.tasks.rules import Key, Rule, count_problem
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 
 MAX_AFTER: Final = 10_000
 FIRST_WAIT_SECONDS: Final = 1.0

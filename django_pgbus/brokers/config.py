@@ -20,8 +20,8 @@ from urllib.parse import urlsplit
 from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.conf import Settings, get_settings
-from django_pgbus.durations import as_seconds
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 
 NATS_TRANSPORT: Final = "django_pgbus.brokers.transports.nats.NatsTransport"
 MAX_SHARDS: Final = 4096

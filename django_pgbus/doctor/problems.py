@@ -13,7 +13,7 @@ from typing import Final
 
 from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
 from django_pgbus.reporting.health import Problem, health_report
-from django_pgbus.reprs import escaped
+from django_pgbus.utils.reprs import escaped
 
 SUBJECTS_BY_CODE: Final = {"unresponsive_workers": "heartbeats", "dead_rows": "autovacuum"}
 SUBJECTS_BY_PAGE: Final = {

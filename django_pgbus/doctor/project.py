@@ -18,8 +18,8 @@ from django.db import connections, router
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.plugins.findings import Finding, Findings, Grade
-from django_pgbus.reprs import first_few
 from django_pgbus.schedules import registry
+from django_pgbus.utils.reprs import first_few
 
 # System check warnings that the doctor reports as failures. They are only warnings so that `migrate` can run, but jobs
 # do not run with missing migrations (W010) or from a tenant's own tables (W025).

@@ -26,13 +26,13 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.health import age
 from django_pgbus.reporting.job_status import SystemSnapshot, read_snapshot
 from django_pgbus.reporting.streams import describe_dropped, explain_blockers, explain_key_failure
-from django_pgbus.reprs import first_few
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stalls import StallCause
 from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import autodiscover
+from django_pgbus.utils.reprs import first_few
 
 MAX_CHECKED_STREAMS: Final = 200
 MAX_LISTED_NAMES: Final = 5

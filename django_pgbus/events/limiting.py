@@ -15,11 +15,11 @@ from django_pgbus.concurrency.policy import Limit
 from django_pgbus.events.event import Event
 from django_pgbus.exceptions import InvalidHandler, InvalidKey
 from django_pgbus.postgres.keys import key_problem
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import unused_rules
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE
 from django_pgbus.tasks.rules import PLACEHOLDER_IN_KEY
+from django_pgbus.utils.reprs import short_repr
 
 _EXAMPLE = "key=lambda event: f\"payout-{event.payload['id']}\""
 

@@ -16,7 +16,6 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.durations import as_seconds
 from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.text_ids import id_from_text, text_to_store
@@ -25,14 +24,15 @@ from django_pgbus.exceptions import InvalidPayload, InvalidTopic
 from django_pgbus.formats import bulk
 from django_pgbus.formats.document import PLAIN, Document, with_external_id
 from django_pgbus.formats.payload import encode_typed, encode_value
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.keys import length_problem
 from django_pgbus.postgres.values import pieces, texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, tracing
 from django_pgbus.tasks.policy import checked_priority
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 
 MAX_EVENTS_PER_STATEMENT: Final = 500
 MAX_DELAY_SECONDS: Final = 1e9
@@ -195,7 +195,7 @@ def _store_and_signal(
     elif len(chunks := pieces(bodies, MAX_EVENTS_PER_STATEMENT)) <= 1:
         counts = _store_many(ids, topics, bodies, options)
     else:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             counts = []
             for chunk in chunks:
                 counts += _store_many(ids[chunk], topics[chunk], bodies[chunk], options)

@@ -14,7 +14,7 @@ from django_pgbus.events import reconciling, sql
 from django_pgbus.events.declarations import HANDLERS, MAX_SUBSCRIPTIONS
 from django_pgbus.events.handlers import Handler, handler_at, handlers, loaded_handler_at
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.releases import known, own
 
 DECLARE_RETRY_SECONDS: Final = 15.0
@@ -49,19 +49,19 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     names = [row.handler for row in rows]
 
     def transition() -> None:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
             alias_rows = _stored_under_aliases(by_name) if declared is None else []
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=[*names, *(row.handler for row in alias_rows)], lock_timeout=lock_timeout
             )
-            sql.DROP_UNDECLARED_PATTERNS.count(handlers=names, patterns=[row.pattern for row in rows])
+            sql.DROP_UNDECLARED_PATTERNS.execute(handlers=names, patterns=[row.pattern for row in rows])
             if alias_rows:
-                sql.DROP.count(
+                sql.DROP.execute(
                     handlers=[row.handler for row in alias_rows], patterns=[row.pattern for row in alias_rows]
                 )
             reconciling.write(rows)
-            sql.REBIND.count(handlers=names)  # Forget that an operator had unsubscribed any of these handlers.
+            sql.REBIND.execute(handlers=names)  # Forget that an operator had unsubscribed any of these handlers.
 
     retrying(transition)
     signals.subscriptions_declared.send_robust(sender=None, count=len(rows))

@@ -40,7 +40,7 @@ def purge_orphaned() -> int:
 
     Return the number deleted. Locks: processed_events (SKIP LOCKED).
     """
-    return sql.PURGE_ORPHANED.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
+    return sql.PURGE_ORPHANED.execute(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
 
 
 def sum_counts() -> int:
@@ -61,7 +61,7 @@ def purge_counts() -> int:
 
     Return the number of rows deleted. Locks: event_counts (SKIP LOCKED).
     """
-    return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
+    return sql.PURGE_COUNTS.execute(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
 # A sweep that handles `batch` rows runs again at once, since more may be left. With `resumes`, it is passed a `Bookmark` to

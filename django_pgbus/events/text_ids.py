@@ -7,8 +7,8 @@ from typing import Final
 from uuid import UUID, uuid5
 
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reprs import escaped
 from django_pgbus.tasks import tenant_keys
+from django_pgbus.utils.reprs import escaped
 
 MAX_SHOWN_CHARACTERS: Final = 200
 # Never change this: the same string would get a new id, and idempotent handlers would handle its event again.

@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
-from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp, Snooze, TryLater
 from django_pgbus.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import MAX_BACKOFF_SECONDS, Backoff
+from django_pgbus.utils.durations import as_seconds
 
 # The waits after consecutive TryLater exceptions without a `delay`. The last one repeats. Jitter shortens each by up to a
 # quarter.

@@ -25,8 +25,8 @@ from dataclasses import field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from django_pgbus import internals
 from django_pgbus.queues.run_state import LOCAL, RunState
+from django_pgbus.utils import internals
 
 MARKER_VARIABLE: Final = "PGBUS_RUN"
 SIGTERM_TO_SIGKILL_SECONDS: Final = 2.0

@@ -32,7 +32,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.normalize import least_size, to_json_types
 from django_pgbus.formats.typed_values import TYPES, restore
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
 # By default, orjson silently converts dataclasses, dates and subclasses, which would then decode to something else.

@@ -26,7 +26,7 @@ from django.utils.dateparse import parse_duration
 from django.utils.duration import duration_iso_string
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 TYPED: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass of date.
 

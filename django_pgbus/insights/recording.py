@@ -17,7 +17,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.insights import sql
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.message import Delivery
@@ -116,9 +116,9 @@ class Tally:
         """
         if not self._sums:
             return 0
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             set_lock_timeout(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
-            row_count = sql.COUNT.count(**_columns(self._sums))
+            row_count = sql.COUNT.execute(**_columns(self._sums))
             self._sums = {}  # This precedes the COMMIT, so that the sums are gone even if that fails.
         return row_count
 

@@ -21,7 +21,7 @@ from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.recording import BOUNDS, EMPTY_HISTOGRAM, percentile
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.shared_reads import read_once
 
 __all__ = [
@@ -285,7 +285,10 @@ def usual_seconds(tasks: Collection[str]) -> dict[str, float]:
 def or_empty(read: Callable[[], dict[str, T]]) -> dict[str, T]:
     """Return the result of `read()`, or nothing if the statistics are unreadable. Workers run without them too."""
     try:
-        with transaction.atomic(using=database()), bounded():  # A savepoint, so that the caller's transaction survives.
+        with (
+            transaction.atomic(using=database()),
+            idle_timeout(),
+        ):  # A savepoint, so that the caller's transaction survives.
             return read()
     except DatabaseError as error:
         if is_connection_loss(error):

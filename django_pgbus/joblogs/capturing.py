@@ -30,14 +30,14 @@ from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
 from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.runnable import runnable_if_loaded, without_secrets
-from django_pgbus.interrupts import shielded
 from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
-from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import OWN_MESSAGE, RunState
-from django_pgbus.reprs import first_few
+from django_pgbus.utils.interrupts import shielded
+from django_pgbus.utils.locking import InterruptSafeLock
+from django_pgbus.utils.reprs import first_few
 
 # These report a job's start and end, which its page already shows.
 _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})

@@ -13,9 +13,9 @@ from django.core.management import BaseCommand, CommandError, call_command
 
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
-from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.log.isolation import isolate
-from django_pgbus.reprs import for_log
+from django_pgbus.utils.locking import InterruptSafeLock
+from django_pgbus.utils.reprs import for_log
 
 MAX_LINE_LENGTH: Final = 20_000  # `dumpdata` writes a whole database as one line.
 

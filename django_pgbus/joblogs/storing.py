@@ -22,7 +22,7 @@ from django_pgbus.joblogs import capturing, sql
 from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.joblogs.capturing import RunLog, buffer_of, log_of
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.leases import HeldDeliveries
@@ -88,9 +88,9 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
     excerpts = {job: log for job, log in logs.items() if log}
     # Inside a test's transaction, leave `lock_timeout` unchanged.
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         set_lock_timeout(lock_timeout)
-        sql.MAKE_ROOM.count(
+        sql.MAKE_ROOM.execute(
             ids=numbers([job.id for job in logs]),
             deliveries=numbers([job.delivery for job in logs]),
             # How many of the job's other runs keep their log, besides its first. A new excerpt and that first run each
@@ -98,7 +98,7 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
             latest=numbers([MAX_RUNS - 2 if log else MAX_RUNS for log in logs.values()]),
         )
         if excerpts:
-            sql.STORE.count(
+            sql.STORE.execute(
                 ids=numbers([job.id for job in excerpts]),
                 deliveries=numbers([job.delivery for job in excerpts]),
                 attempts=numbers([job.attempts for job in excerpts]),

@@ -7,7 +7,7 @@ from argparse import ArgumentTypeError
 from ipaddress import IPv6Address
 from typing import Final
 
-from django_pgbus.durations import parse_seconds
+from django_pgbus.utils.durations import parse_seconds
 from django_pgbus.worker.cpus import usable_cpus
 
 MAX_NAME_LENGTH: Final = 63

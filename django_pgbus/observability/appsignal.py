@@ -20,7 +20,7 @@ from django_pgbus.insights.metrics import RUNS
 from django_pgbus.observability import engine_metrics
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
 from django_pgbus.plugins.families import Family, Metric, MetricKind
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
@@ -90,7 +90,7 @@ def probe(state: State | None) -> State:
 
 def _win_election(candidate_id: uuid.UUID) -> bool:
     """Become or remain the sender for `LEADER_TERM`, and return False if another process is the sender."""
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=candidate_id, term=LEADER_TERM) is not None
 
 

@@ -16,7 +16,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.observability.sql import NO_JIT, ONE_SNAPSHOT
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import time_limited
 
 STATEMENT_TIMEOUT_MS: Final = 1_500
@@ -63,12 +63,12 @@ def open_snapshot() -> Iterator[ScrapeSnapshot]:
     connection = connections[database()]
     # PostgreSQL cannot change the isolation level of a transaction that has already run a query.
     is_outermost = not connection.in_atomic_block and connection.get_autocommit()
-    # Inside a worker, `bounded()` has the server end this transaction if it is left idle.
-    with transaction.atomic(using=database()), bounded():
+    # Inside a worker, `idle_timeout()` has the server end this transaction if it is left idle.
+    with transaction.atomic(using=database()), idle_timeout():
         if is_outermost:
             # `count()` only executes these two statements. They set the isolation level and turn off JIT compilation.
-            ONE_SNAPSHOT.count()
-            NO_JIT.count()
+            ONE_SNAPSHOT.execute()
+            NO_JIT.execute()
         # A caller's transaction goes on after the block, so it must get its own timeout back.
         with time_limited(STATEMENT_TIMEOUT_MS, restore=not is_outermost):
             yield ScrapeSnapshot()

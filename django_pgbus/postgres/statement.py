@@ -63,7 +63,7 @@ class Statement:
         """Run the statement and return the first row, or None."""
         return next(iter(self.rows(**params)), None)
 
-    def count(self, **params: Any) -> int:
+    def execute(self, **params: Any) -> int:
         """Run the statement and return the number of affected rows."""
         return self._run(params, lambda cursor: int(cursor.rowcount))
 

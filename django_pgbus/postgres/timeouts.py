@@ -15,7 +15,7 @@ from django.db import OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import sql
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import is_lock_timeout, retrying
 
 # --- Run transactions with a short `lock_timeout`, so that a long application transaction cannot block a worker
@@ -55,8 +55,8 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
 
     def try_once() -> T | None:
         try:
-            # `bounded()` makes the server end the transaction if this worker freezes in it.
-            with transaction.atomic(using=database()), bounded():
+            # `idle_timeout()` makes the server end the transaction if this worker freezes in it.
+            with transaction.atomic(using=database()), idle_timeout():
                 return transition(items, applied_timeout)
         except OperationalError as error:
             if applied_timeout is not None and is_lock_timeout(error):

@@ -66,7 +66,7 @@ def held_by(worker: UUID) -> list[DeliveryIdentity]:
 def pause(queue: str, by: str = "") -> None:
     """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
     # `count()` executes the write. `by` is cut to the size of its column.
-    operation_sql.PAUSE.count(queue=check_name(queue), by=by[:MAX_PAUSED_BY_LENGTH])
+    operation_sql.PAUSE.execute(queue=check_name(queue), by=by[:MAX_PAUSED_BY_LENGTH])
 
 
 def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> datetime | None:
@@ -111,7 +111,7 @@ def _check_until(until: object) -> None:
 def resume(queue: str) -> bool:
     """Resume a queue, and return True if it was paused. Locks: queue_states."""
     # `count()` executes the update, and returns the number of changed rows. That is 0 if the queue was not paused.
-    return operation_sql.RESUME.count(queue=check_name(queue)) > 0
+    return operation_sql.RESUME.execute(queue=check_name(queue)) > 0
 
 
 def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tuple[str, int, bool, int]]:

@@ -68,7 +68,7 @@ def delete_unused_levels() -> int:
     Locks: levels (skipping).
     """
     # `count()` executes the DELETE, and returns the number of deleted rows.
-    return level_sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
+    return level_sql.DELETE_UNUSED_LEVELS.execute(limit=MAX_ROWS_PER_SWEEP)
 
 
 def purge_archive(bookmark: Bookmark | None = None) -> int:
@@ -129,7 +129,9 @@ def _shorten_series(age: float) -> list[int]:
     ids = [row.id for row in rows]
     if ids:
         # `count()` executes the statement, which deletes the jobs and rewrites the results of those that point to them.
-        retention_sql.SHORTEN_SERIES.count(ids=ids, kept=list(new_successors), successors=list(new_successors.values()))
+        retention_sql.SHORTEN_SERIES.execute(
+            ids=ids, kept=list(new_successors), successors=list(new_successors.values())
+        )
     return ids
 
 

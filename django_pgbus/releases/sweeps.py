@@ -12,12 +12,12 @@ KEPT_RELEASES: Final = known.MAX_RELEASES // 2
 
 def mark_worked() -> int:
     """Note the time for each release that a worker runs, and return how many there are. Locks: releases (skipping)."""
-    return sql.MARK_WORKED.count(limit=known.MAX_RELEASES)
+    return sql.MARK_WORKED.execute(limit=known.MAX_RELEASES)
 
 
 def purge() -> int:
     """Delete the releases that were used least recently, and return how many. Locks: releases (skipping)."""
-    return sql.PURGE.count(kept=KEPT_RELEASES, limit=MAX_ROWS_PER_SWEEP)
+    return sql.PURGE.execute(kept=KEPT_RELEASES, limit=MAX_ROWS_PER_SWEEP)
 
 
 SWEEPS: Final = (

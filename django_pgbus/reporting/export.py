@@ -19,7 +19,7 @@ from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.masking import Contents, exception_class, listed_contents
 from django_pgbus.reporting.search import matching_ids
 from django_pgbus.reporting.tracebacks import message_in
-from django_pgbus.reprs import escaped
+from django_pgbus.utils.reprs import escaped
 
 JOB_ATTRIBUTES: Final = (
     *("id", "state", "task", "queue", "priority", "attempts", "enqueued_at", "since", "due_at", "reason", "waits_for"),

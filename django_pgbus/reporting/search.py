@@ -21,8 +21,8 @@ from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.reporting.key_masking import masked_jobs
 from django_pgbus.reporting.masking import argument_previews
 from django_pgbus.reporting.scan import Scan
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.utils.reprs import short_repr
 
 __all__ = ["Count", "Found", "JobFilter", "argument_previews", "count", "find", "matching_ids", "parse_time"]
 

@@ -16,7 +16,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import values
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import sql, stats, store
 from django_pgbus.schedules.firing import MAX_SCHEDULES, RETRY_AFTER_ERROR
@@ -70,7 +70,7 @@ def rewind(now: datetime | None = None) -> bool:
     """Return whether any schedule was ahead, even one that was skipped as locked. Locks: schedules (skipping)."""
     ids = [id for group in find_ahead(now) for id in group.ids]
     for start in range(0, len(ids), MAX_SCHEDULES):
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             moves = _lock_and_move(ids[start : start + MAX_SCHEDULES], now)
         if moves:
             example = moves[0]
@@ -93,7 +93,7 @@ def _lock_and_move(ids: list[int], now: datetime | None) -> list[_Move]:
         if slot < due_at:  # Otherwise the slots until `due_at` have been fired, or the row has changed meanwhile.
             moves.append(_Move(schedule, was_due_at=due_at, slot=slot))
     if moves:
-        sql.REWIND.count(
+        sql.REWIND.execute(
             ids=values.numbers(move.schedule.id for move in moves),
             next_slots=values.numbers(microseconds(move.slot) for move in moves),
             histories=values.texts([move.schedule.history.encode() for move in moves]),
@@ -104,7 +104,7 @@ def _lock_and_move(ids: list[int], now: datetime | None) -> list[_Move]:
 
 def shorten_leases(lease: timedelta) -> None:
     """Let code versions expire that a wrong clock has renewed far ahead. Locks: schedule_versions (skipping)."""
-    sql.SHORTEN_VERSIONS.count(lease=lease, margin=MAX_LEASE_DISAGREEMENT, limit=MAX_SCHEDULES)
+    sql.SHORTEN_VERSIONS.execute(lease=lease, margin=MAX_LEASE_DISAGREEMENT, limit=MAX_SCHEDULES)
 
 
 def _first_unfired_slot(schedule: StoredSchedule, now: datetime) -> datetime:

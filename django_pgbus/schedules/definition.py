@@ -16,12 +16,12 @@ from django_pgbus import features
 from django_pgbus.compat import AnyTask, AnyTaskResult, Task
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.formats import payload
-from django_pgbus.reprs import short_repr
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import checked_path, find_task, task_at
 from django_pgbus.tasks.task import missing_task
+from django_pgbus.utils.reprs import short_repr
 
 Overlap = Literal["allow", "skip"]
 

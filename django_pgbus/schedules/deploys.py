@@ -28,7 +28,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.execution.failures import describe
 from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, counts_from, stored_name
@@ -77,7 +77,7 @@ class CodeVersion:
             try:
                 if is_held_back(SCHEDULES, definition.name):  # Without a row that lists this version, it does not fire.
                     continue
-                with transaction.atomic(using=database()), bounded():
+                with transaction.atomic(using=database()), idle_timeout():
                     set_lock_timeout(lock_timeout)
                     self._write(definition, may_roll_back=may_roll_back)
             except Exception as error:

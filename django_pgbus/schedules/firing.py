@@ -30,7 +30,7 @@ from django_pgbus.execution.failures import Scrub, describe
 from django_pgbus.formats import payload
 from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import jobs, sql, store
@@ -119,7 +119,7 @@ class Firer:
         connection = connections[database()]
         # Test helpers call this inside the test's transaction, whose timeouts must not be changed.
         is_nested = connection.in_atomic_block
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             rows = sql.LOCK_DUE.rows(
                 now=now, version=self._code_version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
             )
@@ -203,7 +203,7 @@ class _Batch:
         if not slots:
             return group
         try:
-            with transaction.atomic(using=database()), bounded():
+            with transaction.atomic(using=database()), idle_timeout():
                 outcomes = iter(jobs.enqueue_slots(task, slots))
                 if not only_django_listens(task_enqueued):
                     # The project has a receiver of its own, which may have violated a deferred constraint. Check that
@@ -228,7 +228,7 @@ class _Batch:
         if is_conflict(error):
             # Another open transaction has locked the job's uniqueness key or concurrency limit. Try again shortly.
             retry_at = self._now + RETRY_AFTER_LOCK
-            self.fired.schedules += sql.POSTPONE.count(ids=[stored.id], error=None, retry_at=retry_at)
+            self.fired.schedules += sql.POSTPONE.execute(ids=[stored.id], error=None, retry_at=retry_at)
         else:
             self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR, scrub=_scrubber(task, stored))
 
@@ -249,7 +249,7 @@ class _Batch:
             last_job_ids.append(str(runs[-1].job_id) if runs else None)
             histories.append(due.history.encode(*runs))
             skip_records.append(self._record_skips(due))
-        self.fired.schedules += sql.ADVANCE.count(
+        self.fired.schedules += sql.ADVANCE.execute(
             ids=values.numbers(due.stored.id for due in fired_schedules),
             next_slots=values.numbers(microseconds(due.slots.next_slot) for due in fired_schedules),
             slots=values.texts(last_slots),
@@ -280,7 +280,7 @@ class _Batch:
         """Store the error in the rows. With `retry_at=None`, the schedules stay due, so another worker can fire them."""
         failure = describe(error, __name__, scrub=scrub)
         ids = [stored.id for stored in schedules]
-        self.fired.schedules += sql.POSTPONE.count(ids=ids, error=failure.traceback, retry_at=retry_at)
+        self.fired.schedules += sql.POSTPONE.execute(ids=ids, error=failure.traceback, retry_at=retry_at)
         self.fired.errors.append(error)
         # Announce an error when it first occurs, not at every retry.
         newly_failing = [stored for stored in schedules if _last_line(stored.error) != _last_line(failure.traceback)]

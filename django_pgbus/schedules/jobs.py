@@ -77,7 +77,7 @@ def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     if not ids:
         return {}
     # A job has no row if the schedule allowed overlaps when it was enqueued.
-    sql.ADOPT_JOBS.count(ids=ids, limit=MAX_SEARCHED)
+    sql.ADOPT_JOBS.execute(ids=ids, limit=MAX_SEARCHED)
     return dict(sql.UNFINISHED_JOBS.tuples(ids=ids, limit=MAX_ROWS, max_failed=MAX_FAILED))
 
 
@@ -85,4 +85,4 @@ def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
     """Track the new jobs of schedules with overlap="skip". Call `refresh_tracking()` first, for their earlier jobs."""
     if id_pairs := [(stored.id, job_id) for stored, job_id in jobs if stored.definition.overlap == "skip"]:
         schedule_ids, job_ids = zip(*id_pairs, strict=True)
-        sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))
+        sql.TRACK_JOBS.execute(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

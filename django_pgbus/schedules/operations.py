@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.releases import first_names
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, stored_name
@@ -102,12 +102,12 @@ def schedule(
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
     # A row with `declared_by` comes from code, so even an equal definition must be refused or take the row over.
     if stored is None or stored.definition != definition or stored.declared_by is not None:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             # `declared_by=None` marks a schedule as created at run time, so that every worker fires it.
             if (stored := store.lock_or_insert(definition, declared_by=None)) is None:
                 created = True
                 if tenant := current_tenant():
-                    sql.SET_TENANT.count(name=name, tenant=tenant)
+                    sql.SET_TENANT.execute(name=name, tenant=tenant)
             else:
                 _refuse_if_in_code(stored)
                 _refuse_if_of_other_tenant(stored)
@@ -124,12 +124,12 @@ def unschedule(name: str) -> bool:
     Raises InvalidSchedule if @recurring declares it. Locks: schedules.
     """
     check_name(name)
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         if (stored := store.lock(name)) is None:
             return False
         _refuse_if_in_code(stored)
         _refuse_if_of_other_tenant(stored)
-        sql.DELETE.count(id=stored.id)
+        sql.DELETE.execute(id=stored.id)
     return True
 
 
@@ -137,11 +137,11 @@ def pause_schedule(name: str, *, by: str = "") -> bool:
     """Pause a schedule. Return False if it was already paused. Raises ScheduleDoesNotExist. Locks: schedules."""
     check_name(name)
     check_actor(by)
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         stored = _lock_existing(name)
         if stored.paused:
             return False
-        sql.PAUSE.count(id=stored.id, by=by)
+        sql.PAUSE.execute(id=stored.id, by=by)
     signals.schedule_paused.send_robust(sender=None, name=name, paused=True, by=by)
     return True
 
@@ -154,11 +154,11 @@ def resume_schedule(name: str, *, by: str = "") -> bool:
     """
     check_name(name)
     check_actor(by)
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         stored = _lock_existing(name)
         if not stored.paused:
             return False
-        sql.RESUME.count(id=stored.id, next_slot=stored.definition.timing.next_slot(store.database_now()))
+        sql.RESUME.execute(id=stored.id, next_slot=stored.definition.timing.next_slot(store.database_now()))
         store.notify_workers()
     signals.schedule_paused.send_robust(sender=None, name=name, paused=False, by=by)
     return True
@@ -174,7 +174,7 @@ def run_schedule(name: str) -> AnyTaskResult:
     ConcurrencyLimitExceeded if the task's constraints refuse the job. Locks: schedules, then those of an enqueue.
     """
     check_name(name)
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         stored = _lock_existing(name)
         now = store.database_now()
         # With overlap="skip", later slots must also wait for the previous job. Track it before the new job replaces
@@ -190,7 +190,7 @@ def run_schedule(name: str) -> AnyTaskResult:
             )
         job_id = int(outcome.id)
         history = stored.history.encode(Run(job_id, now, manual=True))
-        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=history)
+        sql.RECORD_MANUAL_RUN.execute(id=stored.id, slot=now, job_id=job_id, history=history)
         jobs.track([(stored, job_id)])
     return outcome
 

@@ -17,7 +17,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
@@ -146,9 +146,9 @@ def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
         return True
     # A new definition replaces `declared_by`, so the statement detects a changed row by comparing that column.
     compared_versions = [json.dumps(row.declared_by) for row in rows]
-    updated_count = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=compared_versions)
+    updated_count = sql.ADD_VERSION.execute(version=version, ids=[row.id for row in rows], seen=compared_versions)
     if updated_count:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             notify_workers()
     return updated_count == len(rows)
 

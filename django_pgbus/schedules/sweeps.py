@@ -32,22 +32,22 @@ def mark_removed() -> int:
     Locks: schedules (skipping).
     """
     broken_app_prefixes = [module.rpartition(".")[0] + "." for module in registry.failed_modules]
-    return sql.MARK_REMOVED.count(broken_prefixes=broken_app_prefixes, max_wait=MAX_WAIT, limit=MAX_ROWS)
+    return sql.MARK_REMOVED.execute(broken_prefixes=broken_app_prefixes, max_wait=MAX_WAIT, limit=MAX_ROWS)
 
 
 def purge_removed() -> int:
     """Return how many were deleted. Paused schedules stay, in case their code comes back. Locks: schedules (skipping)."""
-    return sql.PURGE_REMOVED.count(retention=REMOVED_RETENTION, limit=MAX_ROWS)
+    return sql.PURGE_REMOVED.execute(retention=REMOVED_RETENTION, limit=MAX_ROWS)
 
 
 def purge_jobs() -> int:
     """Stop tracking the jobs of schedules that were deleted or allow overlaps. Locks: schedule_jobs (skipping)."""
-    return sql.PURGE_JOBS.count(limit=MAX_ROWS)
+    return sql.PURGE_JOBS.execute(limit=MAX_ROWS)
 
 
 def purge_versions() -> int:
     """Return how many were deleted. One that is deployed again counts as the newest. Locks: schedule_versions (skipping)."""
-    return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=MAX_ROWS)
+    return sql.PURGE_VERSIONS.execute(retention=VERSION_RETENTION, limit=MAX_ROWS)
 
 
 # Each sweep has a name, an interval in seconds, a function and the most rows of one run. A sweep that needs

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from django_pgbus.postgres.values import from_microseconds, microseconds
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 if TYPE_CHECKING:
     from django_pgbus.streams.stream import Stream

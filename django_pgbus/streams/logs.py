@@ -10,7 +10,7 @@ A table is *orphaned* if it has no row in pgbus_streams. Django's `flush` leaves
 empties the tables of models. A parameter `stream` is a stream's id, and `size` its partition size.
 
 A statement's `count()` executes a write, and returns the number of rows that it has changed.
-In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
+In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database, is_test_run
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.logs_sql import log_table
@@ -216,7 +216,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
         return False
 
     def transition() -> bool:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             # The id names the table, so the new stream must not get the id of a table that `flush` has left behind.
             _skip_ids(logs_sql.ORPHANED_TABLES.rows())
 
@@ -260,7 +260,7 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
 
     Locks: streams.
     """
-    changed = bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
+    changed = bool(retrying(lambda: logs_sql.SET_RETENTION.execute(name=name, retention=retention)))
     if not changed:
         return False
 
@@ -298,7 +298,7 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     # A table's comment records the name and partition size of the stream for which it was created.
     wanted_by_comment = {_comment(spec.name, spec.partition_size): spec for spec in wanted}
 
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         tables_to_drop = []
         for orphan in orphans:
             spec = wanted_by_comment.pop(orphan.comment, None)
@@ -436,7 +436,7 @@ def _reuse_table(stream: int, spec: StreamSpec) -> bool:
         return False
 
     # The id names the table, so a row with the old id is all that it takes.
-    return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=stream, **asdict(spec)))
+    return bool(logs_sql.INSERT_STREAM_WITH_ID.execute(id=stream, **asdict(spec)))
 
 
 def _comment(name: str, size: int) -> str:

@@ -14,7 +14,7 @@ The callers are the sweeps (`sweeps.py`), and appends that find no partition. Th
 its partition size, and `number` the k of a partition. The *head* is the last position that the stream has issued. The
 *retention lock* is an advisory lock that a sweep holds while it decides which entries have expired and removes them.
 
-In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
+In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.statement import execute
@@ -141,7 +141,7 @@ def create_spare(stream: int, size: int) -> int:
 
     def transition() -> int:
         is_own_transaction = in_autocommit()
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             # The timeout lasts until the transaction ends, so do not impose it on a caller's transaction.
             if is_own_transaction:
                 set_lock_timeout(LOCK_TIMEOUT)
@@ -165,7 +165,7 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
         return 0
 
     def transition() -> int:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             locked_row = logs_sql.LOCK_STREAM.row(stream=stream)
             return _create_missing(locked_row, size, entries)
 
@@ -275,7 +275,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     def transition() -> int:
         """Drop the expired partitions that are detached, including any that a crash has left behind."""
         is_own_transaction = in_autocommit()
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             # The timeout lasts until the transaction ends, so do not impose it on a caller's transaction.
             if is_own_transaction:
                 set_lock_timeout(LOCK_TIMEOUT)
@@ -303,7 +303,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
 def record_dropped(stream: int, *, partitions: int = 0, trimmed: Sequence[int] = ()) -> None:
     """Count, for each group, its unhandled entries in the first `partitions` partitions or at the `trimmed` positions."""
-    logs_sql.RECORD_DROPPED.of(stream).count(stream=stream, partitions=partitions, trimmed=list(trimmed))
+    logs_sql.RECORD_DROPPED.of(stream).execute(stream=stream, partitions=partitions, trimmed=list(trimmed))
 
 
 def _expired(partition_rows: Iterable[Any], size: int, kept_from: Callable[[], int]) -> list[Any]:
@@ -352,7 +352,7 @@ def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], 
 
     Do nothing if another session has locked the stream's row or has the retention lock.
     """
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
         locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
         if locked_row is not None and try_retention_lock(stream):

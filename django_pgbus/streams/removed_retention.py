@@ -16,7 +16,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.releases import known
 from django_pgbus.releases.known import Release, State
 from django_pgbus.streams import logs_sql, partitions
@@ -44,7 +44,7 @@ def pending() -> list[str]:
 
 def _end(removal: _Removal) -> bool:
     def transition() -> bool:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             row = logs_sql.END_RETENTION.row(
                 name=removal.stream, retentions=removal.retentions, last_declared_at=removal.last_declared_at
             )

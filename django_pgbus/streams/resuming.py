@@ -10,7 +10,7 @@ claim. An intact stream still has that entry, and no entry up to it is newer tha
 lists all checks. The parameters `stream` and `group` are ids.
 
 A statement's `count()` executes a write, and returns the number of rows that it has changed.
-In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
+In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import claiming_sql, group_sql, groups, logs, resuming_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
@@ -78,7 +78,7 @@ def _repair_if_intact(cursor: Any) -> bool:
     """Lock a moved cursor, check its stream one last time, and store the current epoch. Return whether it was stored."""
     group = cursor.id
     stream = cursor.stream_id
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         group_sql.LOCK_CURSOR.tuples(group=group)
         if _moved_cursor(group) is None:  # Another worker was faster.
             return False
@@ -111,10 +111,10 @@ def anchor_all() -> int:
 
     # Of all groups (`group=None`) whose stream has not moved, this lists those whose anchor is missing or behind the cursor.
     for cursor in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             # A cursor that a worker has locked is left for the next call.
             if resuming_sql.TRY_LOCK_CURSOR.tuples(group=cursor.id):
-                anchored += resuming_sql.ANCHOR.of(cursor.stream_id).count(group=cursor.id)
+                anchored += resuming_sql.ANCHOR.of(cursor.stream_id).execute(group=cursor.id)
     return anchored
 
 

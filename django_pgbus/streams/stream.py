@@ -25,15 +25,15 @@ from typing import Any, Final, TypeGuard
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError
 
-from django_pgbus.durations import as_seconds, looks_like_days
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
 from django_pgbus.formats import bulk
 from django_pgbus.formats.payload import decode_value, encode_value
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending, logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.utils.durations import as_seconds, looks_like_days
+from django_pgbus.utils.reprs import short_repr
 
 MAX_NAME_LENGTH: Final = 100
 MAX_READ_ENTRIES: Final = 10_000  # The highest `limit` that read() accepts.

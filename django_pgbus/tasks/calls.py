@@ -15,9 +15,9 @@ from typing import Any, Final
 from django_pgbus.compat import AnyTask, TaskContext
 from django_pgbus.exceptions import InvalidPayloadType
 from django_pgbus.formats.payload import Payload, prepare
-from django_pgbus.reprs import shorten
-from django_pgbus.signatures import read_signature
 from django_pgbus.tasks import hints
+from django_pgbus.utils.reprs import shorten
+from django_pgbus.utils.signatures import read_signature
 
 MAX_CACHED_KEYWORDS: Final = 50  # The names of the keywords are part of the cache's key, which must stay small.
 

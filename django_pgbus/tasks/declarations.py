@@ -26,10 +26,10 @@ from django_pgbus.releases import call_shapes, own
 from django_pgbus.releases.kinds import Declaration, Kind
 from django_pgbus.releases.needs import MIDDLEWARE_KIND
 from django_pgbus.releases.task_modules import KIND as MODULE_KIND
-from django_pgbus.signatures import read_signature
 from django_pgbus.tasks import middleware
 from django_pgbus.tasks.lookup import import_task, is_worker, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules
+from django_pgbus.utils.signatures import read_signature
 
 
 def _declared_tasks() -> dict[str, Declaration]:

@@ -14,7 +14,7 @@ from typing import Final
 
 from django.utils.autoreload import BaseReloader
 
-from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.utils.locking import InterruptSafeLock
 
 _lock: Final = InterruptSafeLock()
 _files: Final[set[str]] = set()

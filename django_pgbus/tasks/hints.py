@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 _ATTEMPTS: Final = "Use max_attempts, which counts the first attempt too."
 _BACKOFF: Final = "Did you mean 'backoff'? It takes a function (exception, task_result); the default is exponential."

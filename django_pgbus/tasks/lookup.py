@@ -19,8 +19,8 @@ from django.utils.module_loading import module_has_submodule
 
 from django_pgbus import features, signals
 from django_pgbus.compat import AnyTask, InvalidTask, Task
-from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks import failed_imports
+from django_pgbus.utils.reprs import short_repr, shorten
 
 
 def find_task(path: str) -> AnyTask:

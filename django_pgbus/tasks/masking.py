@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.formats.payload import decode_result
-from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.credentials import is_credential, may_hold_credentials
 from django_pgbus.tasks.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import readable_of, sensitive_of
 from django_pgbus.tasks.scrubbing import MASK as MASK
 from django_pgbus.tasks.scrubbing import Scrubber, strings_in
+from django_pgbus.utils.signatures import read_signature
 
 _MIN_NESTED_SECRET_LENGTH: Final = 8
 

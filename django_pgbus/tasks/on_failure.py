@@ -17,10 +17,10 @@ from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.formats.document import to_store
 from django_pgbus.jobs.constraints import Constraints, FailureTask
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.reprs import short_repr
-from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.policy import STEP_PREFIX, sensitive_of
+from django_pgbus.utils.reprs import short_repr
+from django_pgbus.utils.signatures import read_signature
 
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _BY_NAME: Final = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)

@@ -66,7 +66,7 @@ def one_request_at_a_time(seen: datetime) -> Iterator[None]:
     or it would enqueue them too.
     """
     if not in_autocommit():  # With ATOMIC_REQUESTS, the reruns appear only when the request commits.
-        sql.LOCK_CONFIRMED_RERUN.count(seen=seen.isoformat())
+        sql.LOCK_CONFIRMED_RERUN.execute(seen=seen.isoformat())
         yield
         return
 

@@ -19,7 +19,6 @@ from typing import Any, Final, TypeVar
 from django.conf import settings
 from django.utils import timezone
 
-from django_pgbus import internals
 from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
@@ -29,6 +28,7 @@ from django_pgbus.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.task import as_stored, missing_task, with_options
+from django_pgbus.utils import internals
 
 STATUS: Final = {
     "ready": TaskResultStatus.READY,

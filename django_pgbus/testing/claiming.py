@@ -147,7 +147,7 @@ def _claim_rate_limited(
 
 def skip_rate_waits() -> bool:
     """Let one more job start under each rate limit that jobs wait for. Return False if there is no such limit."""
-    return sql.SKIP_RATE_WAITS.count() > 0
+    return sql.SKIP_RATE_WAITS.execute() > 0
 
 
 def skip_next_delay(
@@ -172,7 +172,7 @@ def skip_next_delay(
         skipped_breaker_waits[job.breaker] += 1
 
     make_due = sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE
-    make_due.count(id=job.id)
+    make_due.execute(id=job.id)
     # A workflow would only suspend again unless its waiting `step` is due too. For any other job, this changes nothing.
-    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=steps_to_time_out)
+    sql.MAKE_STEPS_DUE.execute(id=job.id, step=job.step, time_out=steps_to_time_out)
     return True

@@ -104,7 +104,7 @@ class InlineGroup:
         if self.has_stored_backoff and state.backoff_in > 0:
             if not self.include_delayed:
                 return False
-            sql.MAKE_GROUP_DUE.count(group=self.group.id)
+            sql.MAKE_GROUP_DUE.execute(group=self.group.id)
 
         # A snoozed entry may be waiting for a later one, so new entries get a turn before it runs again.
         if self.retry_has_just_snoozed:
@@ -188,7 +188,7 @@ class InlineGroup:
     def _claim_retry(self) -> RetryEntry | None:
         """Claim the next due retry entry, or return None. Snoozed entries that belong in one batch are claimed together."""
         if self.include_delayed:
-            sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
+            sql.MAKE_ENTRIES_DUE.execute(group=self.group.id)
         lease = get_settings().VISIBILITY_TIMEOUT
         claim = partial(retry_entries.claim, self.group, limit=1, token=uuid.uuid4(), lease=lease)
 

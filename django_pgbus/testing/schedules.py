@@ -82,15 +82,15 @@ def _set_next_slots(now: datetime) -> None:
         if marker not in seen_markers:
             # A slot at exactly `now` counts, unless it has been fired already.
             after = now if schedule.last_slot == now else now - timedelta(microseconds=1)
-            sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.definition.timing.next_slot(after))
+            sql.SET_NEXT_SLOT.execute(id=schedule.id, slot=schedule.definition.timing.next_slot(after))
         elif schedule.state == "failing":
             # The slot stays the same, but the statement also resets `due_at`, which holds the retry delay.
-            sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.next_slot)
+            sql.SET_NEXT_SLOT.execute(id=schedule.id, slot=schedule.next_slot)
 
 
 def _mark_schedules_as_seen() -> None:
-    sql.DELETE_SCHEDULE_MARKERS.count()
-    sql.INSERT_SCHEDULE_MARKERS.count(markers=list(_schedules_by_marker()))
+    sql.DELETE_SCHEDULE_MARKERS.execute()
+    sql.INSERT_SCHEDULE_MARKERS.execute(markers=list(_schedules_by_marker()))
 
 
 def _schedules_by_marker() -> dict[str, ScheduleStats]:

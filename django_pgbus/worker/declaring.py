@@ -62,7 +62,7 @@ class Declarer:
         # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names
         # the release, and the sweep that reconciles the subscriptions adds those of this release.
         self._first_heartbeat.wait(FIRST_HEARTBEAT_WAIT_SECONDS)
-        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
+        sql.NAME_RELEASE.execute(worker=self._worker, release=own.fingerprint())
 
         # A `tasks` module that failed to import at the start keeps this process from being ready. The check looks up which
         # queues that module's tasks used in earlier releases. If this process serves none of them, it becomes ready, and

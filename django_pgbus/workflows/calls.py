@@ -100,4 +100,4 @@ def _hint(value: Any) -> str:
 def track_for_schedule_overlap(ids: Sequence[int]) -> None:
     """If a schedule enqueued the running job, let its overlap="skip" also wait for these jobs. Locks: none."""
     if (job := scope.running_job()) is not None and slot_in(job.payload):
-        TRACK_STARTED_JOBS.count(job=job.id, ids=list(ids))
+        TRACK_STARTED_JOBS.execute(job=job.id, ids=list(ids))

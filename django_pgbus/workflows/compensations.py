@@ -33,7 +33,7 @@ JOBS_PER_TRANSACTION: Final = 500
 
 def add(workflow: int, name: str, job: NewJob) -> None:
     """Register a job, in the transaction that stores its step. Locks: none."""
-    sql.ADD.count(
+    sql.ADD.execute(
         job=workflow,
         name=name,
         task=job.task,

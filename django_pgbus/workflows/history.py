@@ -34,7 +34,7 @@ from types import FunctionType, ModuleType
 from typing import Final, NamedTuple
 
 from django_pgbus.formats.payload import decode_result
-from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.utils.locking import InterruptSafeLock
 from django_pgbus.workflows import patience
 from django_pgbus.workflows.failures import Turn
 from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint

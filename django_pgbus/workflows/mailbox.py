@@ -15,10 +15,10 @@ from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
-from django_pgbus.durations import as_seconds
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.tasks import tenant_keys
+from django_pgbus.utils.durations import as_seconds
 from django_pgbus.workflows import mailbox_sql
 
 MAX_ROWS: Final = 1000
@@ -68,11 +68,11 @@ def post(
         "is_default": expires is None,
     }
     if id is None:
-        return bool(mailbox_sql.POST.count(**message))
+        return bool(mailbox_sql.POST.execute(**message))
     # Two tenants may use the same key and id, so the id is stored under a key that includes its owner.
     owner = tenant_keys.owner(tenant)
     id_key = reserved_key(f"{owner}:{key}") if owner else key
-    return bool(mailbox_sql.POST_ONCE.count(**message, id=id, id_key=id_key, retention=retention))
+    return bool(mailbox_sql.POST_ONCE.execute(**message, id=id, id_key=id_key, retention=retention))
 
 
 def take(key: str, tenant: str | None = None, *, job: int | None = None) -> str | None:
@@ -83,7 +83,7 @@ def take(key: str, tenant: str | None = None, *, job: int | None = None) -> str 
 
 def clear(key: str) -> None:
     """Delete all messages of a key. Locks: workflow_messages."""
-    mailbox_sql.CLEAR.count(key=key)
+    mailbox_sql.CLEAR.execute(key=key)
 
 
 def purge_expired(bookmark: Bookmark | None = None) -> int:
@@ -103,7 +103,7 @@ def purge_ids(bookmark: Bookmark | None = None) -> int:
 def note_tenant(job: int, key: str, tenant: str | None) -> None:
     """Store the tenant in which a job waits for a key. Locks: steps."""
     if tenant:
-        mailbox_sql.NOTE_TENANT.count(job=job, key=key, tenant=tenant)
+        mailbox_sql.NOTE_TENANT.execute(job=job, key=key, tenant=tenant)
 
 
 def waiting_tenant(job: int, key: str) -> str | None:
@@ -116,7 +116,7 @@ def waiting_tenant(job: int, key: str) -> str | None:
 
 def end_wait(run: Delivery) -> None:
     """Delete the wait that an earlier run of this job stored, if no message has ended it. Locks: workflow_waits."""
-    mailbox_sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
+    mailbox_sql.END_EARLIER_WAIT.execute(job=run.id, delivery=run.delivery)
 
 
 def message_ages(job: int, keys: Collection[str]) -> dict[str, float]:

@@ -19,7 +19,7 @@ from django_pgbus.execution import backoff
 from django_pgbus.execution.outcomes import UncountedStepRetry
 from django_pgbus.execution.runnable import Invocation, load
 from django_pgbus.jobs import hooks
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.workflows.outages import with_reconnects
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
@@ -54,7 +54,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     run.register(row_name, "sleep", earlier)
 
     def replace_row() -> None:
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             run.forget(row_name)  # An existing row would keep its first due time.
             run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
 

@@ -8,8 +8,8 @@ from uuid import UUID
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.utils.reprs import short_repr
 from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.run import encode_value, require_name
 from django_pgbus.workflows.waiting import checked_time, require_key

@@ -35,7 +35,7 @@ from django_pgbus.execution.outcomes import is_rejected_data
 from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.queues.message import current_job
@@ -345,7 +345,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
                     value = func()
                     is_in_function = False
                 text = _encoded(run, name, value)
-                with bounded():
+                with idle_timeout():
                     stored = _write(run, name, text, atomic=True)
         except INTERRUPTS:
             raise

@@ -23,7 +23,7 @@ def on_purged(jobs: Sequence[int]) -> int:
         return 0
     count = 0
     for _ in range(MAX_STATEMENTS):
-        deleted = sql.PURGE.count(jobs=numbers(jobs), limit=STEPS_PER_STATEMENT)
+        deleted = sql.PURGE.execute(jobs=numbers(jobs), limit=STEPS_PER_STATEMENT)
         count += deleted
         if deleted < STEPS_PER_STATEMENT:
             break

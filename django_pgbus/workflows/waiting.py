@@ -18,14 +18,14 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowError
 from django_pgbus.formats import payload
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, tenant_keys
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 from django_pgbus.workflows import mailbox
 from django_pgbus.workflows.run import (
     MAX_DELAY_SECONDS,
@@ -140,7 +140,7 @@ def _take_message(
     # Read the clock before the mailbox, so that a message that was committed before the timeout is never missed.
     is_late = earlier is not None and _is_due(earlier)
     tenant = _tenant(run)
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         run.fence()
         if (value := mailbox.take(key, tenant, job=run.delivery.id)) is not None:
             _require_room(run, name, value)

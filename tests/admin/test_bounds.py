@@ -158,7 +158,7 @@ def timeout() -> str:
 def test_the_statement_timeout_is_reset_after_the_request() -> None:
     with transaction.atomic():
         before = timeout()
-        with limits.bounded():
+        with limits.statement_timeout():
             assert timeout() == "5s"
         assert timeout() == before
 
@@ -166,11 +166,11 @@ def test_the_statement_timeout_is_reset_after_the_request() -> None:
 def test_a_shorter_statement_timeout_of_the_project_is_kept() -> None:
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SET LOCAL statement_timeout = '700ms'")
-        with limits.bounded():
+        with limits.statement_timeout():
             assert timeout() == "700ms"
         assert timeout() == "700ms"
 
 
 def test_other_errors_are_passed_on() -> None:
-    with pytest.raises(ZeroDivisionError), limits.bounded():
+    with pytest.raises(ZeroDivisionError), limits.statement_timeout():
         raise ZeroDivisionError

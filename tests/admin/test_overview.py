@@ -472,7 +472,7 @@ def test_a_section_that_times_out_shows_a_notice(
 def test_the_list_of_pages_works_without_the_database(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading, "bounded", lambda timeout_ms: away())
+    monkeypatch.setattr(reading, "statement_timeout", lambda timeout_ms: away())
     response = shown(admin_client)
     assert len(response.context["unread"]) == len(reading.PARTS) - 1
     assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}

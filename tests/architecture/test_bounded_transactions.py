@@ -1,8 +1,8 @@
 """
-Every transaction that a worker can begin has `bounded()`, so that the server ends it if the process freezes.
+Every transaction that a worker can begin has `idle_timeout()`, so that the server ends it if the process freezes.
 
-The only accepted form is `with transaction.atomic(using=alias), bounded(alias):`. The check does not ask on which
-connection a block runs, because `bounded()` does nothing where it is not needed.
+The only accepted form is `with transaction.atomic(using=alias), idle_timeout(alias):`. The check does not ask on which
+connection a block runs, because `idle_timeout()` does nothing where it is not needed.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).parents[2] / "django_pgbus"
-# The admin has another `bounded()`, which sets a statement timeout. So names are compared by what they were imported from.
-BOUNDED = "django_pgbus.postgres.idle_transactions.bounded"
+# The admin has another `idle_timeout()`, which sets a statement timeout. So names are compared by what they were imported from.
+BOUNDED = "django_pgbus.postgres.idle_transactions.idle_timeout"
 ATOMIC = {"django.db.transaction.atomic", "django.db.transaction.Atomic"}
 
 # This code serves requests, commands and tests. docs/guarantees.md promises no bound for those.
@@ -34,7 +34,7 @@ OUTSIDE_WORKERS = (
 
 # Each entry excuses one transaction.
 UNBOUNDED = [
-    # The project's code runs inside, and may hold the GIL for longer than a lease. The first three call `bounded()` once
+    # The project's code runs inside, and may hold the GIL for longer than a lease. The first three call `idle_timeout()` once
     # that code has returned.
     "execution/executor.py: Executor._run_transactional",
     "streams/consuming/executing.py: _call_in_transaction",
@@ -52,7 +52,7 @@ UNBOUNDED = [
     "tasks/reruns.py: one_request_at_a_time",
     # This rolls back the blocks that a job has left open, and begins none.
     "postgres/cleanup.py: _restore",
-    # This applies `atomic()` and `bounded()` as decorators.
+    # This applies `atomic()` and `idle_timeout()` as decorators.
     "postgres/idle_transactions.py: atomically",
 ]
 
@@ -87,7 +87,7 @@ class Module:
             yield from self.unbounded(node, (*scope, node.name) if is_definition else scope)
 
     def _is_bounded(self, block: ast.With) -> bool:
-        """Return whether a `with` statement ends in `atomic()` and `bounded()`, both for the same database."""
+        """Return whether a `with` statement ends in `atomic()` and `idle_timeout()`, both for the same database."""
         match [item.context_expr for item in block.items]:
             case [*_, ast.Call() as atomic, ast.Call() as bounded]:
                 has_both = self.path_of(atomic.func) in ATOMIC and self.path_of(bounded.func) == BOUNDED
@@ -117,13 +117,13 @@ def test_only_the_listed_transactions_of_a_worker_are_unbounded() -> None:
         f"{name}: {function}" for name, source in worker_sources().items() for function in unbounded_in(source)
     ]
     assert sorted(unbounded) == sorted(UNBOUNDED), (
-        "Write `with transaction.atomic(using=database()), bounded():` or use `atomically()`. "
+        "Write `with transaction.atomic(using=database()), idle_timeout():` or use `atomically()`. "
         "If the transaction must have no bound, list it in UNBOUNDED with the reason."
     )
 
 
 def test_the_removal_of_any_bound_is_noticed() -> None:
-    bound = ", bounded():"
+    bound = ", idle_timeout():"
     sources = {name: source for name, source in worker_sources().items() if bound in source}
     assert sources
     for name, source in sources.items():
@@ -133,15 +133,15 @@ def test_the_removal_of_any_bound_is_noticed() -> None:
 @pytest.mark.parametrize(
     ("code", "is_accepted"),
     [
-        ("with transaction.atomic(using=database()), bounded(): pass", True),
-        ("with span(), transaction.atomic(using=alias), bounded(alias): pass", True),
-        ("with transaction.atomic(using=database()): pass  # bounded()", False),
-        ("with bounded(), transaction.atomic(using=database()): pass", False),
-        ("with transaction.atomic(using=alias), bounded(): pass", False),
-        ("with transaction.atomic(), bounded(): pass", False),
-        ("with transaction.atomic(using=database()), bounded(), transaction.atomic(using=alias): pass", False),
+        ("with transaction.atomic(using=database()), idle_timeout(): pass", True),
+        ("with span(), transaction.atomic(using=alias), idle_timeout(alias): pass", True),
+        ("with transaction.atomic(using=database()): pass  # idle_timeout()", False),
+        ("with idle_timeout(), transaction.atomic(using=database()): pass", False),
+        ("with transaction.atomic(using=alias), idle_timeout(): pass", False),
+        ("with transaction.atomic(), idle_timeout(): pass", False),
+        ("with transaction.atomic(using=database()), idle_timeout(), transaction.atomic(using=alias): pass", False),
         (
-            "from django_pgbus.admin.common.limits import bounded\nwith transaction.atomic(database()), bounded(): pass",
+            "from django_pgbus.admin.common.limits import idle_timeout\nwith transaction.atomic(database()), idle_timeout(): pass",
             False,
         ),
         ("@transaction.atomic\ndef write(): pass", False),
@@ -152,5 +152,5 @@ def test_the_removal_of_any_bound_is_noticed() -> None:
     ],
 )
 def test_only_one_form_is_accepted(code: str, *, is_accepted: bool) -> None:
-    imports = "from django.db import transaction\nfrom django_pgbus.postgres.idle_transactions import bounded\n"
+    imports = "from django.db import transaction\nfrom django_pgbus.postgres.idle_transactions import idle_timeout\n"
     assert (not unbounded_in(imports + code)) is is_accepted

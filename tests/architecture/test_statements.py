@@ -31,7 +31,7 @@ def a_log(db):
 
 @pytest.mark.usefixtures("a_log")
 def test_every_statement_prepares_against_the_schema() -> None:
-    CREATE_HELD.count()  # This table exists only while `migrate` needs it.
+    CREATE_HELD.execute()  # This table exists only while `migrate` needs it.
 
     def complaint(statement):
         with transaction.atomic():  # A refused statement aborts the transaction.

@@ -119,7 +119,7 @@ SENDERS = {
 
 def drain():
     """Run the sweeps and every job that can run, and return the work that was done."""
-    retention_sql.PURGE_DEAD_LETTERS.count(age="0 seconds", after=0, limit=10)
+    retention_sql.PURGE_DEAD_LETTERS.execute(age="0 seconds", after=0, limit=10)
     SlotReaper().reap()
     PromotionSweep().sweep()
     run_enqueued(include_delayed=True, raise_failures=False)

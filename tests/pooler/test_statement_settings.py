@@ -91,7 +91,7 @@ def test_row_counts_and_results_are_those_of_the_statement_itself(own, lent):
     hold(own)
     some = Statement(sql="SELECT n FROM generate_series(1, %(most)s::int) AS n")
     assert some.tuples(most=3) == [(1,), (2,), (3,)]
-    assert some.count(most=3) == 3
+    assert some.execute(most=3) == 3
     assert some.row(most=0) is None
 
 

@@ -14,7 +14,7 @@ from psycopg.pq import TransactionStatus
 from django_pgbus.observability.snapshot import open_snapshot
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import idle_transactions
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.own_connection import close, connect, own_connection
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
@@ -45,7 +45,7 @@ def dedicated():
 def test_the_limit_lasts_from_the_first_statement_to_the_commit(in_worker):
     own_limit = limit()
     with transaction.atomic():
-        with bounded():
+        with idle_timeout():
             assert execute("SELECT %s::text -- a comment", ["100%"]) == [("100%",)]
         assert limit() == "47s"
     assert limit() == own_limit
@@ -53,13 +53,13 @@ def test_the_limit_lasts_from_the_first_statement_to_the_commit(in_worker):
 
 def test_the_limit_costs_no_round_trip(in_worker, django_assert_num_queries):
     binds_on_server = bool(connection.settings_dict["OPTIONS"].get("server_side_binding"))
-    with transaction.atomic(), django_assert_num_queries(2 + binds_on_server), bounded():
+    with transaction.atomic(), django_assert_num_queries(2 + binds_on_server), idle_timeout():
         execute("SELECT 1")
         assert limit() == "47s"
 
 
 def test_the_limit_outlasts_a_savepoint_that_is_rolled_back(in_worker):
-    with transaction.atomic(), bounded():
+    with transaction.atomic(), idle_timeout():
         with transaction.atomic():
             transaction.set_rollback(True)
         assert limit() == "47s"
@@ -74,7 +74,7 @@ def test_the_snapshot_of_a_probe_in_a_worker_has_the_limit(in_worker):
 def test_a_transaction_of_the_project_gets_no_limit(in_worker):
     own_limit = limit()
     with transaction.atomic():
-        with transaction.atomic(), bounded():
+        with transaction.atomic(), idle_timeout():
             execute("SELECT 1")
         assert limit() == own_limit
 
@@ -83,7 +83,7 @@ def test_a_transaction_of_the_project_gets_no_limit(in_worker):
 def test_a_process_that_sends_no_pings_sets_no_limit(worker_pid, monkeypatch):
     monkeypatch.setattr(idle_transactions.Process, "worker_pid", worker_pid)
     own_limit = limit()
-    with transaction.atomic(), bounded():
+    with transaction.atomic(), idle_timeout():
         execute("SELECT 1")
         assert limit() == own_limit
 
@@ -94,7 +94,7 @@ def test_a_dedicated_connection_has_the_limit_in_every_transaction(in_worker, de
 
 def test_a_lease_beyond_the_range_of_the_setting_is_accepted(in_worker, settings):
     settings.PGBUS = {"VISIBILITY_TIMEOUT": 30 * 86400}
-    with transaction.atomic(), bounded():
+    with transaction.atomic(), idle_timeout():
         execute("SELECT 1")
         assert limit() == "2147483647ms"
 

@@ -62,7 +62,7 @@ def behind_a_pooler():
         session.cursor_factory = cursor_factory
 
 
-@pytest.mark.parametrize("ours", [idle_transactions.bounded, behind_a_pooler])
+@pytest.mark.parametrize("ours", [idle_transactions.idle_timeout, behind_a_pooler])
 @pytest.mark.parametrize("wrapper", [reads_the_last_result, skips_its_own_result, adds_a_last_command])
 @pytest.mark.parametrize("ours_is_outer", [True, False])
 def test_the_caller_reads_its_own_result(ours, wrapper, ours_is_outer):
@@ -73,7 +73,7 @@ def test_the_caller_reads_its_own_result(ours, wrapper, ours_is_outer):
         assert (cursor.rowcount, cursor.fetchall()) == (2, [("47s", 1), ("47s", 2)])
 
 
-@pytest.mark.parametrize("ours", [idle_transactions.bounded, behind_a_pooler])
+@pytest.mark.parametrize("ours", [idle_transactions.idle_timeout, behind_a_pooler])
 def test_a_server_side_cursor_returns_its_rows(ours):
     ids = put()
     with transaction.atomic(), ours():

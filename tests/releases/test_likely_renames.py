@@ -186,7 +186,7 @@ def test_unapplying_migrations_is_not_refused_and_does_not_start_the_rename(app,
 def test_a_test_database_is_not_refused(app, rename, sign):
     app.deploy(rename.old)
     if sign == "mark":
-        MARK_TEST_DATABASE.count()
+        MARK_TEST_DATABASE.execute()
     with mock.patch.object(lookalikes, "is_test_run", return_value=sign == "test run"):
         app.deploy(rename.new())
     assert rename.new_name in stored_declarations()

@@ -8,10 +8,10 @@ from django.utils import timezone, translation
 from django.utils.formats import date_format
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.durations import parse_duration, parse_seconds
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.utils.durations import parse_duration, parse_seconds
 from tests.support.factories import DeadLetterFactory, MessageFactory
 from tests.support.terminal import pgbus
 

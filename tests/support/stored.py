@@ -47,7 +47,7 @@ def let_pass(duration):
     """Age every release, as if its running workers had gone on for that long."""
     times = ("first_seen_at", "deployed_at", "migrated_at", "worked_at")
     Release.objects.update(**{name: F(name) - duration for name in times})
-    sql.MARK_WORKED.count(limit=100)
+    sql.MARK_WORKED.execute(limit=100)
     known.view(fresh=True)
 
 

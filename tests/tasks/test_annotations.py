@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import limits_concurrency, task
 from django_pgbus.exceptions import InvalidPayloadType
-from django_pgbus.signatures import read_signature
+from django_pgbus.utils.signatures import read_signature
 
 if sys.version_info < (3, 14):
     pytest.skip("Older versions evaluate annotations when they define a function.", allow_module_level=True)

@@ -28,7 +28,7 @@ EVERYTHING = (1, 1, ["in code", "run time"])
 
 @pytest.fixture(autouse=True)
 def _test_name(monkeypatch, db):
-    MARK_TEST_DATABASE.count()
+    MARK_TEST_DATABASE.execute()
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
     monkeypatch.setattr(apps, "_original_database_names", {"default": "shop"})
     with mock.patch.dict(os.environ):

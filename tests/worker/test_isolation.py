@@ -17,9 +17,10 @@ from django.db import connection, connections
 from django.db.backends.postgresql.base import DatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from django_pgbus import enqueue_many, internals, task
+from django_pgbus import enqueue_many, task
 from django_pgbus.isolation import cleanup, kept_sessions
 from django_pgbus.streams import logs
+from django_pgbus.utils import internals
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
 from tests.support.ranges import a_group, a_stream, empty_registries

@@ -37,11 +37,11 @@ from django_pgbus.reporting import external
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.reprs import escaped
 from django_pgbus.tasks import create, redriving
 from django_pgbus.tasks import reruns as task_reruns
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.utils.reprs import escaped
 
 _COMPLETED_BEFORE: Final = _("The handler has completed this event before, so its effects will happen again.")
 _NOT_COMPLETED: Final = _(

@@ -23,7 +23,7 @@ from django.urls import NoReverseMatch, reverse
 from django.utils.translation import gettext as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded
+from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, statement_timeout
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.admin.entries import Entry, SinglePageEntry, install_menu
 from django_pgbus.conf import database
@@ -50,7 +50,7 @@ def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
         if request.method == "POST":
             return view(self, request, *args, **kwargs)
         try:
-            with bounded():
+            with statement_timeout():
                 return view(self, request, *args, **kwargs)
         except PageTimeoutError:
             return self.page(request, "too_long.html", {"title": _("This page took too long to load")}, status=503)
@@ -168,7 +168,9 @@ class PgbusAdmin(Entry):
         """Return the URL of one of this model's admin views."""
         return reverse(f"admin:pgbus_{self.opts.model_name}_{name}", args=args, current_app=self.admin_site.name)
 
-    def link(self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any) -> str:
+    def url_if_permitted(
+        self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any
+    ) -> str:
         """
         Return the URL of another model's admin view, or "" if it is not registered or the user may not view it.
 
@@ -193,7 +195,7 @@ class PgbusAdmin(Entry):
 
     def card(self, request: HttpRequest, label: str, number: Count, model: type[Model], **query: Any) -> dict[str, Any]:
         """Return a card with a number of jobs. It links to their list, unless there are none."""
-        url = self.link(request, model, **query) if number else ""
+        url = self.url_if_permitted(request, model, **query) if number else ""
         return {"label": label, "number": formatting.count(number), "url": url}
 
 

@@ -36,7 +36,7 @@ class PageTimeoutError(Exception):
 
 
 @contextmanager
-def bounded(timeout_ms: int | None = None) -> Iterator[None]:
+def statement_timeout(timeout_ms: int | None = None) -> Iterator[None]:
     """Run the block in a transaction with a statement timeout. Raise `PageTimeoutError` if it is exceeded."""
     if timeout_ms is None:
         timeout_ms = STATEMENT_TIMEOUT_MS

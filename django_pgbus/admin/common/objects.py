@@ -25,7 +25,7 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Refu
 from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.conf import database
 from django_pgbus.queues.models import Archived
-from django_pgbus.reprs import escaped
+from django_pgbus.utils.reprs import escaped
 
 # A project may override `confirm.html`, so these fields of a `Confirmation` keep their earlier names there.
 TEMPLATE_NAMES = {"situation": "stands", "highlights_warning": "stern", "number_to_type": "type_number"}

@@ -1,7 +1,7 @@
 """
 What the Errors page shows besides the groups of failed jobs: open circuit breakers, and the failed entries of streams.
 
-`page.link()` returns "" if the user may not view its target.
+`page.url_if_permitted()` returns "" if the user may not view its target.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ def breakers_context(page: PgbusAdmin, request: HttpRequest, filter: JobFilter) 
     The result is {} for a user who may not view parked jobs, because a breaker shows the key and the error of such
     jobs.
     """
-    if not page.link(request, BlockedExecution):
+    if not page.url_if_permitted(request, BlockedExecution):
         return {}
     open_breakers = breakers.failing(filter)
-    locks_url = page.link(request, Semaphore)
+    locks_url = page.url_if_permitted(request, Semaphore)
     rows = [
         {
             "key": formatting.printable(breaker.label),
@@ -54,7 +54,9 @@ def breakers_context(page: PgbusAdmin, request: HttpRequest, filter: JobFilter) 
             "count": formatting.count(breaker.parked),
             "first": formatting.timestamp(breaker.opened_at),
             "sample": str(breaker.job or ""),
-            "sample_url": page.link(request, BlockedExecution, "change", breaker.job) if breaker.job else None,
+            "sample_url": page.url_if_permitted(request, BlockedExecution, "change", breaker.job)
+            if breaker.job
+            else None,
         }
         for breaker in open_breakers.listed
     ]
@@ -72,7 +74,7 @@ class FailedEntries(NamedTuple):
 
 def stream_notes(page: PgbusAdmin, request: HttpRequest) -> list[dict[str, Any]]:
     """Return links to the failed entries of streams. They are not jobs, so the page's filters do not apply."""
-    if not page.link(request, StreamLog):
+    if not page.url_if_permitted(request, StreamLog):
         return []
     groups = stream_stats.failures_by_group()
     notes = []
@@ -93,9 +95,9 @@ def _stream_note(
         {
             "name": formatting.printable(f"{group.stream}/{group.group}"),
             "count": formatting.count(entries),
-            "url": page.link(request, StreamLog, "change", group.stream_id, group=group.group) + url_suffix,
+            "url": page.url_if_permitted(request, StreamLog, "change", group.stream_id, group=group.group) + url_suffix,
         }
         for group, entries in largest_first[:MAX_CONSUMER_GROUPS]
     ]
-    streams_url = page.link(request, StreamLog) if len(failures) > MAX_CONSUMER_GROUPS else ""
+    streams_url = page.url_if_permitted(request, StreamLog) if len(failures) > MAX_CONSUMER_GROUPS else ""
     return {"label": label, "groups": links, "streams_url": streams_url}

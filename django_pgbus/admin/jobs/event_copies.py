@@ -5,7 +5,7 @@ Publishing an event creates one job per subscribed handler, called a copy. Copie
 jobs. A copy's page shows the published event and links to the other handlers' copies.
 
 On that page, `job.view` has the masked contents and `job.code` the handler.
-`page.link()` returns "" if the user may not view its target.
+`page.url_if_permitted()` returns "" if the user may not view its target.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("pub
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
     """Filter the jobs that deliver an event, keeping those in tables that the user may view."""
     places = {copy.place for copy in copies}
-    visible_places = {place for place in places if page.link(request, job_labels.MODELS[place])}
+    visible_places = {place for place in places if page.url_if_permitted(request, job_labels.MODELS[place])}
     return [copy for copy in copies if copy.place in visible_places]
 
 
@@ -70,7 +70,7 @@ def copy_rows(
         rows.append(
             {
                 "job": str(copy.id),
-                "url": page.link(request, model, "change", quote(copy.id)),
+                "url": page.url_if_permitted(request, model, "change", quote(copy.id)),
                 "topic": topic_html(copy.topic),
                 "path": path_html(copy.task),
                 "name": formatting.printable(copy.task),
@@ -78,7 +78,7 @@ def copy_rows(
                 "queue": formatting.printable(copy.queue),
                 "event_id": copy.event_id,
                 "event": str(copy.event_id),
-                "event_url": page.link(request, Subscription, q=copy.event_id),
+                "event_url": page.url_if_permitted(request, Subscription, q=copy.event_id),
                 "standing": job_labels.standing(copy, situation),
                 "due": _due(copy, code),
                 "error": job_labels.last_error(errors[copy.id]) if copy.id in errors else "",

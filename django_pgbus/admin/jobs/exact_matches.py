@@ -1,7 +1,7 @@
 """
 What the job list adds to a scanned page if the search text is a key, a job's id or an event's id.
 
-An index finds these, however little the scan has covered. `admin.link()` returns "" if the user may not view its target.
+An index finds these, however little the scan has covered. `admin.url_if_permitted()` returns "" if the user may not view its target.
 
 A *scanned page* has the matches that a search found by reading jobs newest first, within a time limit. *Locks* is the
 admin page that lists keys. In `KeyUsers`, `parked` are the ids of the jobs that wait for a key, `slots` of those that
@@ -47,7 +47,9 @@ class ExactMatches:
 
     def link_to_event(self, page: JobPage) -> None:
         """Link to the event whose id is the text, if there is one."""
-        if page.searched_event_id and (url := self.admin.link(self.request, Subscription, q=page.searched_event_id)):
+        if page.searched_event_id and (
+            url := self.admin.url_if_permitted(self.request, Subscription, q=page.searched_event_id)
+        ):
             page.notes.append(Note(text=_("This is an event ID. View the status of the event."), url=url))
 
     def link_to_excluded_job(self, page: JobPage) -> None:
@@ -71,7 +73,7 @@ class ExactMatches:
     def _visible_key_users(self) -> KeyUsers:
         """Return the jobs and batches that hold or wait for the key, as far as the user may view them."""
         users = job_list.key_users(self.text, paging.PER_PAGE)
-        may_view_parked = bool(self.admin.link(self.request, BlockedExecution))
+        may_view_parked = bool(self.admin.url_if_permitted(self.request, BlockedExecution))
         may_view_slots = self.admin.has_all(self.request, "pgbus.view_semaphore")
         may_view_uniqueness_keys = self.admin.has_all(self.request, "pgbus.view_uniquenesskey")
         return KeyUsers(
@@ -94,7 +96,7 @@ class ExactMatches:
         if users.locks:
             yield Note(text=gettext("Job %(id)s holds this uniqueness key.") % {"id": users.locks[0]}, url=locks_url)
         for batch_id in users.batches:
-            batch_url = self.admin.link(self.request, Batch, "change", quote(batch_id))
+            batch_url = self.admin.url_if_permitted(self.request, Batch, "change", quote(batch_id))
             yield Note(text=gettext("Batch %(id)s holds this uniqueness key.") % {"id": batch_id}, url=batch_url)
         if users.parked:
             text = ngettext(
@@ -105,7 +107,7 @@ class ExactMatches:
             yield Note(text=text % {"number": _number_of(users.parked)}, url=locks_url)
 
     def _locks_url(self) -> str:
-        return self.admin.link(self.request, Semaphore, q=self.text)
+        return self.admin.url_if_permitted(self.request, Semaphore, q=self.text)
 
 
 def _number_of(ids: Sequence[int]) -> str:

@@ -50,7 +50,7 @@ def _slot_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dic
         yield {
             "what": gettext("Concurrency slot %(number)s") % {"number": formatting.number(slot.ordinal)},
             "key": job_labels.key_name(slot.key, job),
-            "key_url": page.link(request, Semaphore, q=job_labels.key_reference(slot.key, job)),
+            "key_url": page.url_if_permitted(request, Semaphore, q=job_labels.key_reference(slot.key, job)),
             "since": formatting.timestamp(slot.taken_at),
             "until": f"{holder.summary}, {holder.slot_lease}",
         }
@@ -65,7 +65,7 @@ def _uniqueness_key_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> It
         yield {
             "what": _("Uniqueness key"),
             "key": name,
-            "key_url": page.link(request, Semaphore, q=secret_keys.reference(lock.key, name)),
+            "key_url": page.url_if_permitted(request, Semaphore, q=secret_keys.reference(lock.key, name)),
             "since": formatting.timestamp(lock.created_at),
             "until": str(lock.get_strategy_display()),
         }

@@ -62,7 +62,7 @@ class JobRows:
         self.snapshot = snapshot.with_waits(page.jobs)
         self.search = search
         self.list_url = list_url
-        self.workers_url = admin.link(request, Worker)  # empty if the user may not view that page
+        self.workers_url = admin.url_if_permitted(request, Worker)  # empty if the user may not view that page
         self.may_cancel = admin.has_all(request, "pgbus.discard_job")
         self.offers_rerun = admin.offers_rerun(request, page.filter)
 
@@ -79,7 +79,7 @@ class JobRows:
         row = {
             "id": str(job.id),
             "text": formatting.shortened(str(job), MAX_CHECKBOX_LABEL_CHARACTERS),
-            "url": self.admin.link(self.request, job_labels.MODELS[job.place], "change", quote(job.id)),
+            "url": self.admin.url_if_permitted(self.request, job_labels.MODELS[job.place], "change", quote(job.id)),
             "path": self._filter_link(formatting.path_html(job.task), task=job.task),
             "arguments": _arguments_html(contents.preview),
             "found": contents.code.importable,
@@ -109,12 +109,12 @@ class JobRows:
     def _locks_url(self, job: ListedJob) -> str:
         if not _awaited_key(job):
             return ""
-        return self.admin.link(self.request, Semaphore, q=job_labels.key_reference(job.key, job))
+        return self.admin.url_if_permitted(self.request, Semaphore, q=job_labels.key_reference(job.key, job))
 
     def _cancel_url(self, job: ListedJob) -> str:
         """Return the link that cancels a running job, unless its worker has already been asked to stop it."""
         if self.may_cancel and job.state == "running" and not job.discard_requested:
-            return self.admin.link(self.request, Message, "discard", quote(job.id))
+            return self.admin.url_if_permitted(self.request, Message, "discard", quote(job.id))
         return ""
 
     def _error_html(self, job: ListedJob, summary: str) -> SafeString | str:

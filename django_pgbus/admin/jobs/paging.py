@@ -6,7 +6,7 @@ Read one page of the job list, in one of three ways.
 - Any other search scans the jobs, newest first, until the page is full or its time is up. The next page is `?cursor=ID`.
 
 A scan is *cut short* if it reaches its limit of time or steps before the page is full. `places` are job tables.
-`bounded()` runs its block with a statement timeout, and raises `PageTimeoutError` if that is exceeded.
+`statement_timeout()` runs its block with a statement timeout, and raises `PageTimeoutError` if that is exceeded.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.common.limits import PageTimeoutError, statement_timeout
 from django_pgbus.admin.jobs.search import InvalidSearchError, JobSearch
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS
 from django_pgbus.jobs import stats
@@ -76,13 +76,13 @@ def newest_page(places: Sequence[str], below: int) -> JobPage:
     page = JobPage()
     limit = PER_PAGE + 1  # The extra id tells whether there is a next page.
     try:
-        with bounded(QUICK_TIMEOUT_MS):
+        with statement_timeout(QUICK_TIMEOUT_MS):
             ids = stats.newest(places, limit, below)
     except PageTimeoutError:  # Query the tables one by one, so that only the slow ones are missing.
         ids = []
         for place in places:
             try:
-                with bounded(PER_TABLE_TIMEOUT_MS):
+                with statement_timeout(PER_TABLE_TIMEOUT_MS):
                     ids = sorted({*ids, *stats.newest([place], limit, below)}, reverse=True)
             except PageTimeoutError:
                 text = gettext("Not shown because the query took too long: %(place)s.") % {"place": TABLE_LABELS[place]}

@@ -2,7 +2,7 @@
 What the job list adds for parked jobs: the holder of each job's key, and the actions on one key.
 
 A parked job's `waits_for` is the kind of its `key`: "semaphore" for a concurrency key and "key" for a uniqueness key. Other
-kinds, such as a rate limit or newer code, have no holder. `page.link()` returns "" if the user may not view its target.
+kinds, such as a rate limit or newer code, have no holder. `page.url_if_permitted()` returns "" if the user may not view its target.
 
 *Locks* is the admin page that lists keys. `Stuck` knows which keys are stuck and which runs are unusually long. A job
 *waits for code* if a worker lacked its task or handler and parked it until another release runs it. `need_of()` returns
@@ -129,7 +129,7 @@ class ParkedList:
 
     def _key_cell(self, job: ListedJob) -> dict[str, str]:
         """Link to the jobs with the same key. The key of a job that waits for code is internal, so name the code instead."""
-        list_url = partial(self.page.link, self.request, BlockedExecution, waits_for=job.waits_for)
+        list_url = partial(self.page.url_if_permitted, self.request, BlockedExecution, waits_for=job.waits_for)
         if awaited_code := need_of(job.waits_for, job.key):
             name = formatting.shortened(awaited_code.name, job_labels.MAX_KEY_CHARACTERS)
             return {"key": name, "key_url": list_url(task=job.task)}
@@ -141,7 +141,7 @@ class ParkedList:
         if held_key and held_key.is_batch:
             return {
                 "name": gettext("Batch %(id)s") % {"id": held_key.id},
-                "url": self.page.link(self.request, Batch, "change", held_key.id),
+                "url": self.page.url_if_permitted(self.request, Batch, "change", held_key.id),
             }
         holder_id = self.holder_ids.get((job.waits_for, job.key))
         if held_key is None or holder_id is None:
@@ -151,7 +151,9 @@ class ParkedList:
         if held_key.holders > 1:
             cell["others"] = formatting.count(Count(held_key.holders - 1, more=held_key.holders == MAX_HOLDERS))
         holder = self.holders.get(holder_id)
-        if holder and (url := self.page.link(self.request, job_labels.MODELS[holder.job.place], "change", holder_id)):
+        if holder and (
+            url := self.page.url_if_permitted(self.request, job_labels.MODELS[holder.job.place], "change", holder_id)
+        ):
             cell["url"] = url
             cell["task"] = formatting.path_html(holder.job.task)
             cell["standing"] = holder.status
@@ -168,12 +170,12 @@ class ParkedList:
             yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
         elif held_key:  # a uniqueness key
             yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=held_key.id)}
-        yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key)}
+        yield {"label": gettext("Locks"), "url": self.page.url_if_permitted(self.request, Semaphore, q=key)}
 
     def _action_url(self, action: Action, **query: Any) -> str:
         if not self.page.has_all(self.request, *action.permissions):
             return ""
-        return self.page.link(self.request, Semaphore, action.name, **query)
+        return self.page.url_if_permitted(self.request, Semaphore, action.name, **query)
 
 
 def _reference(job: ListedJob) -> str:

@@ -10,7 +10,7 @@ from django.http import HttpRequest
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.common.limits import PageTimeoutError, statement_timeout
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.jobs.search import FINISHED, OUTCOMES, JobSearch
 from django_pgbus.jobs import stats
@@ -53,7 +53,7 @@ def tabs(
     """
     Return the tabs that the user may view. `current` names the active tab.
 
-    A tab is omitted if `page.link()` returns "", which means that the user may not view its model. The first tab would thus
+    A tab is omitted if `page.url_if_permitted()` returns "", which means that the user may not view its model. The first tab would thus
     need the permission for `Message`, although the permission for any job table opens the list. So the job list passes its
     own URL as `all_url`. It also passes its `search`, whose filters the tabs then keep.
     """
@@ -61,7 +61,7 @@ def tabs(
     kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}
     counts = None if kept_filters else _counts()  # They count all jobs, so they would not match a filtered tab.
 
-    urls = {tab.name: page.link(request, tab.model, **tab.query) for tab in TABS}
+    urls = {tab.name: page.url_if_permitted(request, tab.model, **tab.query) for tab in TABS}
     if all_url:
         urls[ALL] = all_url
     visible_tabs = [tab for tab in TABS if urls[tab.name]]
@@ -81,7 +81,7 @@ def tabs(
 def _counts() -> stats.JobCounts | None:
     """Return the number of jobs in each state, or None if counting takes too long."""
     try:
-        with bounded(QUICK_TIMEOUT_MS):
+        with statement_timeout(QUICK_TIMEOUT_MS):
             return stats.counts()
     except PageTimeoutError:
         return None

@@ -18,7 +18,7 @@ from django.db import DatabaseError
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.common.limits import PageTimeoutError, statement_timeout
 from django_pgbus.insights import stats as insights
 from django_pgbus.insights.stats import Pace, Point, Window
 from django_pgbus.limits.concurrency_stats import parked
@@ -152,7 +152,7 @@ def _read_parts(names: Sequence[str]) -> tuple[dict[str, Any], list[str]]:
         name = remaining[0]
         has_begun = False
         try:
-            with bounded(STATEMENT_TIMEOUT_MS):
+            with statement_timeout(STATEMENT_TIMEOUT_MS):
                 has_begun = True
                 while remaining:
                     name = remaining.popleft()

@@ -128,7 +128,7 @@ class JobLinks:
         state = self._states.get(id)
         if state is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
-        link = formatting.link(self._admin.link(self._request, MODELS_BY_STATE[state], "change", id), name)
+        link = formatting.link(self._admin.url_if_permitted(self._request, MODELS_BY_STATE[state], "change", id), name)
         label, css_class = JOB_STATES[state]
         return format_html(
             '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', css_class, label, link

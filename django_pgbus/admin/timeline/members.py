@@ -2,7 +2,7 @@
 The timeline's rows for other jobs: the members of a batch, chain or canvas, and the children of a workflow.
 
 A job's `place` is its table, and `since` is when it entered its state. `situation` has the workers, the pauses, and the
-database's time as `pauses.now`. `page.link()` returns "" if the user may not view its target.
+database's time as `pauses.now`. `page.url_if_permitted()` returns "" if the user may not view its target.
 """
 
 from __future__ import annotations
@@ -32,13 +32,17 @@ def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situati
     jobs = load_jobs(ids)
     situation = situation.with_waits(jobs)
     # Only users who may view dead letters see their errors.
-    dead_letters = [job for job in jobs if job.place == stats.DEAD] if page.link(request, DeadLetter) else []
+    dead_letters = (
+        [job for job in jobs if job.place == stats.DEAD] if page.url_if_permitted(request, DeadLetter) else []
+    )
     dead_contents = listed_contents(dead_letters)
 
     rows = {}
     for job in jobs:
         status = describe_job(job, situation)
-        url = page.link(request, MODELS[job.place], "change", quote(job.id))  # empty if the user may not view it
+        url = page.url_if_permitted(
+            request, MODELS[job.place], "change", quote(job.id)
+        )  # empty if the user may not view it
         has_started = job.started_at is not None
         has_ended = job.place in {stats.DONE, stats.DEAD}
         rows[job.id] = Row(
@@ -96,6 +100,6 @@ def batch_rows(
     for batch, ids in groups:
         rows_by_batch[batch] += [rows_by_job[id] for id in ids if id in rows_by_job]
         if len(ids) > per_state:
-            members_url = page.link(request, Message, batch=batch, state=ALL_STATES)
+            members_url = page.url_if_permitted(request, Message, batch=batch, state=ALL_STATES)
             rows_by_batch[batch].append(Row(text=gettext("and more"), url=members_url))
     return rows_by_batch

@@ -89,7 +89,9 @@ def awaited_steps(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict
 def _awaited_step(page: PgbusAdmin, request: HttpRequest, job: Any, step: ShownStep) -> dict[str, str]:
     may_send_message = step.kind == "receive" and page.has_all(request, *SEND.permissions)
     return {
-        "send_url": page.link(request, type(job), "send", job.pk, step=step.number) if may_send_message else "",
+        "send_url": page.url_if_permitted(request, type(job), "send", job.pk, step=step.number)
+        if may_send_message
+        else "",
         "number": formatting.number(step.number),
         "name": formatting.printable(step.name),
         "detail": _step_detail(page, request, step),
@@ -228,4 +230,4 @@ def _gather_progress(page: PgbusAdmin, request: HttpRequest, batch: BatchStats) 
         "total": formatting.count(batch.total),
         "failed": formatting.count(batch.failed),
     }
-    return formatting.link(page.link(request, Batch, "change", quote(batch.id)), text % counts)
+    return formatting.link(page.url_if_permitted(request, Batch, "change", quote(batch.id)), text % counts)

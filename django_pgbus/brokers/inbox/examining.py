@@ -26,13 +26,13 @@ from django_pgbus.formats.document import Document
 from django_pgbus.formats.payload import Payload, encode_value
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
-from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.credentials import may_hold_credentials
 from django_pgbus.tasks.lookup import checked_path, find_task
 from django_pgbus.tasks.policy import sensitive_of
+from django_pgbus.utils.reprs import short_repr, shorten
 
 MAX_REASON_LENGTH: Final = 1000
 

@@ -39,7 +39,7 @@ from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres import is_conflict
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import is_outage
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
@@ -167,8 +167,8 @@ def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -
     # Inside the caller's transaction, as in a project's tests, a `lock_timeout` would outlast this function.
     is_own_transaction = not connections[database()].in_atomic_block
     first_by_id = {item.id: item for item in reversed(items)}  # If a batch repeats an id, only its first item counts.
-    # `bounded()` has the server end the transaction if this worker freezes, so that its locks are freed.
-    with transaction.atomic(using=database()), bounded():
+    # `idle_timeout()` has the server end the transaction if this worker freezes, so that its locks are freed.
+    with transaction.atomic(using=database()), idle_timeout():
         if is_own_transaction and lock_timeout:
             set_lock_timeout(lock_timeout)
         new_ids = {id for (id,) in sql.RECORD.tuples(inbox=inbox, ids=texts(first_by_id))}

@@ -71,7 +71,7 @@ def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: 
         status = asdict(contact.status) | {"last_fetched": contact.last_fetched}
         status_json = json.dumps(status, cls=DjangoJSONEncoder)
         dropped = contact.status.dropped_unread or 0
-    sql.SAVE_STATE.count(
+    sql.SAVE_STATE.execute(
         name=inbox,
         contacted_ago=_ago(contact.answered_at),
         received_ago=_ago(received_at),

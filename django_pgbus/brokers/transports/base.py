@@ -15,7 +15,7 @@ from datetime import datetime
 from typing import Any, Final, Literal
 
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, subject_problem
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 ID_HEADER: Final = "Nats-Msg-Id"
 MAX_HEADER_BYTES: Final = 65_535  # JetStream's limit for all headers of a message

@@ -85,7 +85,7 @@ def held_back(ids: list[int]) -> Iterator[None]:
     def postpone() -> None:
         while not is_over.wait(_delay().total_seconds() / 4):
             with suppress(Error):  # The heartbeat reports an outage.
-                sql.POSTPONE_BACKUPS.count(ids=ids, delay=_delay())
+                sql.POSTPONE_BACKUPS.execute(ids=ids, delay=_delay())
             connections.close_all()
 
     try:
@@ -100,7 +100,7 @@ def delete(id: int) -> None:
     """Delete the backup of a call that has ended. If that fails, the errback runs again."""
     try:
         sending.close_broken_connections()
-        sql.DELETE_BACKUP.count(id=id)
+        sql.DELETE_BACKUP.execute(id=id)
     except Error as error:
         report_error("end of an errback", error)
 

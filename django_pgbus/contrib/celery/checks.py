@@ -13,9 +13,9 @@ from django_pgbus.contrib.celery import lookup
 from django_pgbus.contrib.celery.discovery import transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
 from django_pgbus.contrib.celery.schedules import check_beat
-from django_pgbus.reprs import first_few
 from django_pgbus.tasks import failed_imports
 from django_pgbus.tasks.lookup import is_worker
+from django_pgbus.utils.reprs import first_few
 
 MAX_NAMES: Final = 10  # in one message
 

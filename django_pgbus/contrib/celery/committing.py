@@ -34,7 +34,7 @@ from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.execution import endings, shortages, timeouts
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, NewJob, Success
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import (
     DISK_FULL,
     MAX_BUSY_SECONDS,
@@ -303,7 +303,7 @@ class Commit:
             return False
         if take_back(delivery, self._worker):
             return True
-        if self.stays_dead or not sql.TAKE_BACK_DEAD.count(**_take_back_parameters(delivery, self._worker)):
+        if self.stays_dead or not sql.TAKE_BACK_DEAD.execute(**_take_back_parameters(delivery, self._worker)):
             return False
         self.was_dead = True
         delivery.batch = None  # The batch has counted the failure, as before a redrive.
@@ -362,7 +362,7 @@ def _atomic(alias: str) -> Iterator[None]:
 
     The block may have caught the first error, so the one that it raises can be a mere consequence.
     """
-    with transaction.atomic(using=alias), bounded(alias):
+    with transaction.atomic(using=alias), idle_timeout(alias):
         session_at_start = connections[alias].connection
         try:
             yield
@@ -390,7 +390,7 @@ def _reconnects(alias: str) -> bool:
 
 def take_back(delivery: Delivery, worker: str | None) -> bool:
     """Restore the lease of a started task that no other run would start again. Locks: messages (skipping)."""
-    return bool(sql.TAKE_BACK.count(**_take_back_parameters(delivery, worker)))
+    return bool(sql.TAKE_BACK.execute(**_take_back_parameters(delivery, worker)))
 
 
 def _take_back_parameters(delivery: Delivery, worker: str | None) -> dict[str, Any]:

@@ -174,7 +174,7 @@ def revoke(ids: list[str], *, terminate: bool) -> int:
         operations.cancel(own_job_ids)
         # The record keeps later jobs with these ids from starting. The sweep deletes it after `keep`, once no such job
         # waits. Even without an archive, it lasts the three hours for which Celery's workers remember a revoked id.
-        sql.REVOKE.count(task_ids=ids, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
+        sql.REVOKE.execute(task_ids=ids, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
         return set(ids) - {job.task_id for job in jobs}
 
     if ids and (ids_without_job := atomically(cancel_and_record)):

@@ -50,7 +50,7 @@ class RunnableConvertedTask(RunnableTask):
         # If the job fails, the transaction that ends it copies its arguments for the `on_failure` task. That transaction
         # must not unpickle a message, so store the decoded arguments in the payload now.
         if self.has_failure_task and (payload := payloads.with_arguments(job.payload, message)) != job.payload:
-            sql.SET_PAYLOAD.count(id=job.id, delivery=job.delivery, payload=payload)
+            sql.SET_PAYLOAD.execute(id=job.id, delivery=job.delivery, payload=payload)
         if sql.IS_REVOKED.tuples(task_id=str(message.headers["id"])) == [(True,)]:
             operations.cancel([job.id])
             job.discard = True  # The executor then ends the job as cancelled, without calling the task.

@@ -58,8 +58,8 @@ def hold(job: NewJob, task_id: str) -> bool:
     if tables.has_ids and not tables.has_held and has_current_schema():
         return False
     if not tables.has_held:
-        sql.CREATE_HELD.count()
-    sql.HOLD.count(
+        sql.CREATE_HELD.execute()
+    sql.HOLD.execute(
         task_id=task_id, task=job.task, queue=job.queue, priority=job.priority, payload=job.payload, due=job.due
     )
     _held_count += 1
@@ -81,4 +81,4 @@ def _enqueue_held() -> None:
                     constraints=constraints,
                 )
                 storing.store(job, row.task_id)
-        sql.DROP_HELD.count()
+        sql.DROP_HELD.execute()

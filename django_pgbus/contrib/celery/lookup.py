@@ -35,9 +35,9 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS
 from django_pgbus.conf import get_settings
 from django_pgbus.limits.rate.policy import Rate
-from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 from django_pgbus.tasks.task import PgbusTask
+from django_pgbus.utils.locking import InterruptSafeLock
 
 logger: Final = logging.getLogger("django_pgbus")
 

@@ -28,7 +28,7 @@ from django_pgbus.contrib.celery import sending_sql as sql
 from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import is_connection_loss, is_login_failure
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.tasks import create
@@ -56,7 +56,7 @@ def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedel
     [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)
     if not job.batch:
         return create.create([job], source)[0]
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         # If the member that sends this job has lost its lease, the batch may have finished. The job then runs without it.
         if not finish.reopen(job.batch):
             job.batch = None
@@ -80,7 +80,7 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
         # plain, so it needs no mark.
         if not (leaves_transaction and job.constraints.rules):
             return store(job, task_id, mark=mark)
-        with transaction.atomic(using=database()), bounded():
+        with transaction.atomic(using=database()), idle_timeout():
             set_lock_timeout(KEY_TIMEOUT)
             return store(job, task_id)
 

@@ -12,12 +12,12 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.durations import as_seconds
 from django_pgbus.jobs.constraints import Bound, Formats, Texts
 from django_pgbus.queues import requirements
-from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.rules import Key, Rule
+from django_pgbus.utils.durations import as_seconds
+from django_pgbus.utils.reprs import short_repr
 
 MAX_DURATION: Final = timedelta(days=366)  # of `wait` and `at_most`
 

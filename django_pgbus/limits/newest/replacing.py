@@ -114,7 +114,7 @@ def _inherit(merges: Sequence[Merge]) -> None:
     heirs = [merge for merge in merges if merge.debounce or any(job.row.errors for job in merge.replaced)]
     for place, of_place in _by_place(heirs, lambda merge: merge.successor).items():
         ids, attempts, errors, constraints, payloads, due_by = zip(*map(_inheritance, of_place), strict=True)
-        sql.INHERIT[place].count(
+        sql.INHERIT[place].execute(
             ids=list(ids),
             attempts=list(attempts),
             errors=texts(errors),
@@ -151,7 +151,7 @@ def _pass_claims(successors: Mapping[Job, Job]) -> dict[int, Any]:
         (sql.PASS_RESERVATIONS, key_while_running),
     ):
         if keys := {claimed: rule.key for claimed, job in successors.items() if (rule := rule_of(job.rules))}:
-            statement.count(
+            statement.execute(
                 claimed_ids=[claimed.id for claimed in keys],
                 ids=[successors[claimed].id for claimed in keys],
                 keys=texts(list(keys.values())),
@@ -162,7 +162,7 @@ def _pass_claims(successors: Mapping[Job, Job]) -> dict[int, Any]:
 def _archive(merges: Sequence[Merge]) -> None:
     notes = {job: replaced.note(merge.successor.id) for merge in merges for job in merge.replaced}
     for place, jobs in _by_place(notes, lambda job: job).items():
-        sql.ARCHIVE[place].count(ids=[job.id for job in jobs], notes=texts([notes[job] for job in jobs]))
+        sql.ARCHIVE[place].execute(ids=[job.id for job in jobs], notes=texts([notes[job] for job in jobs]))
     # This frees the slots and reservations that were not passed on. It enqueues no `on_failure` task.
     end(
         EndedJob(job.id, "discarded", constrained=True, parked_for=job.row.waits_for if job.row.awaited_key else "")

@@ -148,7 +148,9 @@ class _Claims:
             self._park(awaited)
         if newer_by_dead_id:
             retrying(
-                lambda: sql.MARK_SUPERSEDED.count(ids=list(newer_by_dead_id), newer_ids=list(newer_by_dead_id.values()))
+                lambda: sql.MARK_SUPERSEDED.execute(
+                    ids=list(newer_by_dead_id), newer_ids=list(newer_by_dead_id.values())
+                )
             )
 
     def _park(self, awaited: Mapping[Delivery, Bound]) -> None:

@@ -26,9 +26,9 @@ from typing import Any, Final, NamedTuple, Self
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.durations import as_seconds
 from django_pgbus.jobs.constraints import Bound, Formats, Texts, parse_or_empty
 from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
+from django_pgbus.utils.durations import as_seconds
 
 # The bounds of the arguments of `Rate`.
 MAX_TO: Final = 1_000_000

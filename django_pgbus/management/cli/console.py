@@ -22,7 +22,7 @@ from django_pgbus.management.cli import formatting
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.formatting import aware
-from django_pgbus.reprs import escaped as escaped
+from django_pgbus.utils.reprs import escaped as escaped
 
 CLEAR_SCREEN: Final = "\x1b[H\x1b[2J"
 CLEAR_LINE: Final = "\r\x1b[K"

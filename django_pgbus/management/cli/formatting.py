@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.health import age
-from django_pgbus.reprs import escaped as escaped
+from django_pgbus.utils.reprs import escaped as escaped
 
 GAP: Final = "  "
 MIN_SHORTENED_WIDTH: Final = 24

@@ -20,7 +20,7 @@ from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import dead_entries, errors, external, inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.search import JobFilter
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
 
 FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search", "worker", "group")

@@ -18,7 +18,6 @@ from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.durations import parse_duration
 from django_pgbus.insights.stats import or_empty, paces
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
@@ -34,6 +33,7 @@ from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.streams import is_followed, status_of
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import GroupState, StreamState
+from django_pgbus.utils.durations import parse_duration
 from django_pgbus.worker.stats import Health, WorkerStats
 
 WATCH_SECONDS: Final = 2

@@ -9,7 +9,7 @@ from django.utils.translation import gettext
 from django_pgbus.releases import known, lookalikes
 from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.reporting.health.problem import Problem
-from django_pgbus.reprs import escaped
+from django_pgbus.utils.reprs import escaped
 
 
 def skipped() -> list[Lookalike]:

@@ -12,10 +12,10 @@ from typing import Any, Final
 from django.conf import settings
 from django.utils.timezone import make_aware
 
-from django_pgbus.reprs import short_repr
 from django_pgbus.schedules.definition import MAX_NAME_CHARS
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
+from django_pgbus.utils.reprs import short_repr
 
 SOLAR: Final = "Solar schedules are not supported. Schedule a daily task that enqueues the job with run_after."
 ONCE: Final = "It runs only once. If it has not run yet, enqueue it with using(run_after=...)."

@@ -20,15 +20,15 @@ from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
 from django_pgbus.formats import payload
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.schedules import registry, stats, store
 from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, schedule_name
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import checked_backend
 from django_pgbus.schedules.operations import pause_schedule, schedule
-from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import masked
+from django_pgbus.utils.signatures import read_signature
 
 Action = Literal["create", "update", "leave", "skip", "refuse"]
 
@@ -105,7 +105,7 @@ def compare(steps: Sequence[Step]) -> list[Step]:
 
 def apply(steps: Sequence[Step]) -> None:
     """Create and update the schedules in one transaction. Locks: schedules."""
-    with transaction.atomic(using=database()), bounded():
+    with transaction.atomic(using=database()), idle_timeout():
         for step in steps:
             if (definition := step.definition) is None or step.action == "leave":
                 continue

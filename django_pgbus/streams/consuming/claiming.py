@@ -23,7 +23,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.plugins.loops import LoopPlan
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.streams.consuming import handling, keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
@@ -96,9 +96,9 @@ class StreamClaimer:
         if runner.consumer.key is None:
             claim = self._send_claim(runner, token, finished_range)
         else:
-            # The keys are stored while the cursor is still locked, so the next claim sees them. `bounded()` makes the
+            # The keys are stored while the cursor is still locked, so the next claim sees them. `idle_timeout()` makes the
             # server end the transaction if this process freezes with that lock.
-            with transaction.atomic(using=database()), bounded():
+            with transaction.atomic(using=database()), idle_timeout():
                 claim = self._send_claim(runner, token, finished_range=None, is_first=True)
                 if claim.range is not None:
                     key_by_position = keys.keys_of_range(runner.consumer, claim.range)

@@ -66,7 +66,7 @@ def keys_of_range(consumer: Consumer, held: Range) -> dict[int, str | None]:
     if entry_keys.last_failure is not None:
         position, exception = entry_keys.last_failure
         # `count()` executes the statement, which writes the failure to the group's cursor.
-        key_sql.RECORD_KEY_FAILURE.count(
+        key_sql.RECORD_KEY_FAILURE.execute(
             group=held.group.id, token=held.token, key=SHARED_KEY, position=position, exception=exception
         )
     return entry_keys
@@ -156,7 +156,7 @@ class FailureReview:
                 if consumer.key is not None and self._replace_shared_key(consumer, group):
                     return  # More entries may have the shared key, so the review stays unfinished and due.
                 # Clear the record of the failure. The statement keeps it if an entry of the shared key is still unfinished.
-                key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at, key=SHARED_KEY)
+                key_sql.CLEAR_KEY_FAILURE.execute(group=group.id, failed_at=failed_at, key=SHARED_KEY)
 
         self._unfinished.discard(consumer.name)
         self._due_at[consumer.name] = time.monotonic() + REVIEW_SECONDS
@@ -181,7 +181,7 @@ class FailureReview:
                 if error is None:  # Otherwise the entry keeps the shared key.
                     key_by_id[id_by_position[position]] = key
         if key_by_id:  # Store the new keys. `count()` executes the statement.
-            key_sql.REPLACE_SHARED_KEY.count(ids=list(key_by_id), keys=list(key_by_id.values()), key=SHARED_KEY)
+            key_sql.REPLACE_SHARED_KEY.execute(ids=list(key_by_id), keys=list(key_by_id.values()), key=SHARED_KEY)
 
         # The next step begins with the first entry that this one has not read.
         self._continue_after[consumer.name] = beyond_byte_limit[0] - 1 if beyond_byte_limit else max(id_by_position)
@@ -212,7 +212,7 @@ def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
     `lease` is the id of the range's lease. Call this in the transaction that claimed the range.
     """
     # `count()` executes the write.
-    key_sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
+    key_sql.HOLD_KEYS.execute(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 
 def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> BlockedKeys:

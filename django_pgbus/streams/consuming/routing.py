@@ -26,7 +26,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.formats import payload
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
@@ -75,8 +75,8 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, *, system: str) -> R
         raise ConsumeRefused(
             "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
-    # `bounded()` makes the server end the transaction if this process freezes while it has locked the cursor.
-    with transaction.atomic(using=database()), bounded():
+    # `idle_timeout()` makes the server end the transaction if this process freezes while it has locked the cursor.
+    with transaction.atomic(using=database()), idle_timeout():
         return route_in_transaction(consumer, group, fence, system=system)
 
 
@@ -87,8 +87,8 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     One call takes one range of entries whose lease has expired, and the entries that are due for a retry. Return
     whether any were found. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
-    # `bounded()` makes the server end the transaction if this process freezes while it has locked the leases.
-    with transaction.atomic(using=database()), bounded():
+    # `idle_timeout()` makes the server end the transaction if this process freezes while it has locked the leases.
+    with transaction.atomic(using=database()), idle_timeout():
         expired_range = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if expired_range is not None:
             _enqueue_jobs(consumer, expired_range.rows)
@@ -155,7 +155,7 @@ def route_in_transaction(consumer: Consumer, group: GroupId, fence: Fence, *, sy
     _enqueue_jobs(consumer, to_route)
     routed_above_cursor = [position for position, _, _ in to_route if position > new_cursor]
     if routed_above_cursor:  # Record that they have jobs, because the next step reads them again.
-        routing_sql.RECORD_ROUTED.count(group=group.id, positions=routed_above_cursor)
+        routing_sql.RECORD_ROUTED.execute(group=group.id, positions=routed_above_cursor)
 
     # Store an observation if a gap keeps the cursor from moving. Replace an earlier one only once it is proven or passed, or
     # overlapping producers could keep any from ever being proven.
@@ -172,7 +172,7 @@ def route_in_transaction(consumer: Consumer, group: GroupId, fence: Fence, *, sy
         else:
             pending_head = cursor.pending_head
             pending_xid = cursor.pending_xid
-        routing_sql.ADVANCE_CURSOR.count(
+        routing_sql.ADVANCE_CURSOR.execute(
             group=group.id,
             claimed=new_cursor,
             # After a restore, the anchor's entry shows whether the stream still matches the cursor.
@@ -182,7 +182,7 @@ def route_in_transaction(consumer: Consumer, group: GroupId, fence: Fence, *, sy
             pending_xid=None if pending_xid is None else str(pending_xid),
         )
     if has_moved:  # The records of routed entries are not needed once the cursor has passed them.
-        routing_sql.PURGE_ROUTED.count(group=group.id, claimed=new_cursor)
+        routing_sql.PURGE_ROUTED.execute(group=group.id, claimed=new_cursor)
 
     # Keep this step's observation in this process too, so that a later step can prove it.
     fence.observe(head, xid)

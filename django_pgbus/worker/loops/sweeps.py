@@ -19,7 +19,7 @@ from django_pgbus.worker import sequences, sql
 
 def purge_unresponsive_workers() -> int:
     """Delete workers with no heartbeat for an hour and return how many. Locks: workers (skipping)."""
-    return sql.DELETE_UNRESPONSIVE.count(limit=sweeps.MAX_ROWS_PER_SWEEP)
+    return sql.DELETE_UNRESPONSIVE.execute(limit=sweeps.MAX_ROWS_PER_SWEEP)
 
 
 SWEEPS: Final = (

@@ -67,7 +67,7 @@ def what_has_ended_is_stamped(monkeypatch):
     """if what has ended is renewed"""
 
     def stamp(deliveries):
-        verbs.sql.RENEW_LEASES.count(
+        verbs.sql.RENEW_LEASES.execute(
             ids=[d.id for d in deliveries],
             deliveries=[d.delivery for d in deliveries],
             claimed_at=[d.claimed_at for d in deliveries],

@@ -263,7 +263,7 @@ AT_ONCE = Statement(
 
 def computed_and_raised_at_once(monkeypatch):
     """if it is computed and written by one statement"""
-    monkeypatch.setattr(groups, "roll_forward", lambda: AT_ONCE.count())
+    monkeypatch.setattr(groups, "roll_forward", lambda: AT_ONCE.execute())
 
 
 @fails_if(computed_and_raised_at_once)

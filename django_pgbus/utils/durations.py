@@ -15,7 +15,7 @@ from django.apps import apps
 from django.utils import dateparse
 from django.utils.translation import gettext, gettext_noop
 
-from django_pgbus.reprs import short_repr
+from django_pgbus.utils.reprs import short_repr
 
 MAX_DAYS: Final = 36_500
 MAX_CHARACTERS: Final = 200

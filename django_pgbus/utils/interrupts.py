@@ -31,7 +31,7 @@ from functools import wraps
 from types import FunctionType
 from typing import Final, ParamSpec, TypeVar
 
-from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.utils.locking import InterruptSafeLock
 
 P = ParamSpec("P")
 T = TypeVar("T")

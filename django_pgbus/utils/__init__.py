@@ -1,0 +1,5 @@
+"""
+Small helpers for durations, signatures, reprs, locks and interrupts.
+
+They know nothing of jobs or of the database, and import no other part of the package.
+"""
