@@ -1,13 +1,9 @@
 """
 Share two database connections among all the open responses of an ASGI process.
 
-A `Feed` polls for all clients that follow the same stream, or any job. Its queries run on the `Reader` thread, and a
-second thread listens for notifications. Everything else runs in the event loop and needs no locks. The threads start with
-the first client, which is after any fork, and stop when there has been no client for `IDLE_SECONDS`.
-
-Celery's result backend may hang, so its tasks have their own feed, and their own reader with a third connection.
-
-A *client* is one open response. After each poll it takes its updates from the feed.
+A `Feed` polls for all clients (open responses) that follow the same stream, or any job. Its queries run on the `Reader`
+thread, and a second thread listens for notifications. Everything else runs in the event loop and needs no locks. The
+threads start with the first client, which is after any fork, and stop when there has been no client for `IDLE_SECONDS`.
 """
 
 from __future__ import annotations
@@ -53,7 +49,6 @@ class Feed:
         self.hub = hub
         self.clients: set[Any] = set()
         self.poll_requested = asyncio.Event()
-        # `_run()` sets and clears this at once, so a wait always lasts until the next poll ends.
         self.polled = asyncio.Event()
         # An empty context, because the task outlives the request that started it.
         self.task = asyncio.create_task(self._run(), context=contextvars.Context())
@@ -88,14 +83,14 @@ class Hub:
         self.feeds: dict[Hashable, Feed] = {}
         self._loop = asyncio.get_running_loop()
         self._reader = Reader()
-        self._external_reader: Reader | None = None
+        self._external_reader: Reader | None = None  # Celery's result backend may hang, so it gets its own thread.
         self._listener: ListenLoop | None = None
         self._listening_sockets_by_port: dict[int | None, list[int]] = {}  # None stands for a Unix socket.
         self.stopping: asyncio.Future[None] = self._loop.create_future()  # done once the web server begins to stop
         self.next_reset_at = 0.0  # when the next browser may be told to reload its page
         _start(self._reader)
 
-    def watch(self, port: int | None) -> bool:
+    def watch_for_stop(self, port: int | None) -> bool:
         """Set `stopping` when the web server stops listening on a port. Return False if its socket cannot be found."""
         if port not in self._listening_sockets_by_port:
             self._listening_sockets_by_port[port] = listening.find(port)
@@ -103,13 +98,13 @@ class Hub:
         return bool(self._listening_sockets_by_port[port])
 
     def listen(self) -> None:
-        """Poll a stream's feed whenever its producers send a notification."""
+        """Start the thread that makes a stream's feed poll early when an entry is appended."""
         if self._listener is None:
             self._listener = ListenLoop(self._on_notifications, on_connected=lambda: None)
-            self._listener.outage = self._reader.outage  # The threads share it, so that an outage is reported once.
+            self._listener.outage = self._reader.outage  # shared, so that an outage is reported once
             _start(self._listener)
 
-    async def call(self, function: Callable[..., T], *args: Hashable, is_external: bool = False) -> T | None:
+    async def call_or_none(self, function: Callable[..., T], *args: Hashable, is_external: bool = False) -> T | None:
         """
         Call a function on the reader's connection. With `is_external`, use the reader for Celery's result backend.
 

@@ -1,10 +1,7 @@
 """
 `job_response()`: send the status and progress of a job, a chain or a batch to a browser.
 
-A *client* is one response, and its *subject* is what it follows. Under ASGI, one *feed* polls for all clients of a process.
-
-A subject can also be a Celery task or a *canvas*, which is a chain or group of them. `Followed` has the Celery `ids` of its
-tasks, of which those in `last` produce the value. A *reading* is what Celery's result backend knows about one task.
+A subject is what one response follows. It can also be a Celery task, or a canvas: a chain or group of Celery tasks.
 """
 
 from __future__ import annotations
@@ -151,13 +148,13 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
             states[subject] = batches.get(subject.batch, State())
         else:
             states[subject] = _chain_state(subject.jobs, jobs)
-    return states | dict.fromkeys(_hidden(subjects, readings_by_source), State())
+    return states | dict.fromkeys(_hidden_from_tenant(subjects, readings_by_source), State())
 
 
-def _hidden(
+def _hidden_from_tenant(
     subjects: Collection[Subject], readings_by_source: Mapping[Any, Mapping[str, external.Reading]]
 ) -> Iterator[Subject]:
-    """Yield the subjects that include a job of another tenant than their client's. This costs one query per tenant."""
+    """Yield the subjects that include another tenant's job. This costs one query per tenant."""
     ids_by_tenant: dict[str, dict[Subject, set[int]]] = {}
     for subject in subjects:
         if not subject.tenant:
@@ -292,8 +289,7 @@ class JobFeed(hub.Feed):
         """Read the states of all subjects. An error is kept, so that each client's response raises it."""
         try:
             subjects = frozenset(client.subject for client in self.clients)
-            # The hub returns None if, for example, the database is unreachable. The clients then wait for the next poll.
-            self.states = await self.hub.call(read_states, subjects, is_external=self.is_external) or {}
+            self.states = await self.hub.call_or_none(read_states, subjects, is_external=self.is_external) or {}
             self.error = None
         except Exception as error:
             self.error = error
@@ -337,7 +333,7 @@ class JobClient(responses.Client):
         if feed.error is not None:
             raise RuntimeError("Could not read the state of the jobs for live updates.") from feed.error
         state = feed.states.get(self.subject)
-        # The state is None if the poll began before this client joined, or if the database could not be read.
+        # None if the poll began before this client joined, or if the database could not be read.
         if state is None or state == self._state:
             return b""
         if not self._template:

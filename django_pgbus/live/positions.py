@@ -4,17 +4,8 @@ Read a stream in order for a reader that stores nothing in the database, without
 A gap is passed only when the stream's `Fence` has proven it final. The reader takes no transaction id, so it also works
 in a request's transaction. docs/architecture/streams.md has the proof.
 
-The fence *observes* the appends in progress. All positions up to its `settled` are final, and gaps up to its `passable` may
-be skipped. A restart or failover gives the stream a new *identity*, because positions may then be issued again. A reader
-that may have missed entries is *reset*: it continues from a final position, and its browser reloads the page.
-
-A cursor's *anchor* is a checksum of the position and time of the newest entry up to it. After a failover, the new server
-compares the anchor with its own entry, and lets the browser resume if they match.
-
-While a long append keeps a process from proving a recent position final, it issues a cursor whose identity is `UNPROVEN`.
-
-`state` is the first row of the latest read. It has the stream's `identity` and `head`, and `earlier`: the position and time
-of the newest entry up to where the read began, or None. A read with `limit=0` only refreshes `state`.
+A restart or failover may issue positions again, so it gives the stream a new `identity`. A reader that may have missed
+entries is reset: it continues from a final position, and its browser reloads the page.
 """
 
 from __future__ import annotations
@@ -45,7 +36,8 @@ APPEND_POLL_SECONDS: Final = 0.02
 # would be sent all entries since then. If there are more than this, `position()` returns an UNPROVEN cursor instead.
 MAX_REPEATS: Final = 10_000
 OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, a fence's observations count as old.
-# The identity of a cursor that no process can resume from. Its client is reset once its position is final.
+# The identity of a cursor that is issued while a long append keeps recent positions from being proven final. No process can
+# resume from it, so its client is reset once its position is final.
 UNPROVEN: Final = "unproven"
 _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,12})([0-9a-z]{0,20}))?")
 
@@ -72,6 +64,8 @@ class Cursor(NamedTuple):
 
     position: int
     identity: str
+    # A checksum of the position and time of the newest entry up to `position`. After a failover, the new server lets the
+    # browser resume if its own entry matches.
     anchor: str = ""
 
     def __str__(self) -> str:
@@ -124,7 +118,7 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
         if cursor is None:
             return Page(reader.final_cursor())
         page = reader.read(cursor.position)
-        if not page.entries and reader.state.head > cursor.position and reader.pass_gap(cursor.position):
+        if not page.entries and reader.state.head > cursor.position and reader.may_pass_gap(cursor.position):
             page = reader.read(cursor.position)
         if reader.has_lost(cursor.position, page):
             return _reset(reader, cursor)
@@ -135,10 +129,10 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
             return _reset(reader, cursor)
 
         # Another server issued the cursor.
-        is_intact = reader.is_intact(cursor)
-        if is_intact is None:  # Send nothing, and ask again at the next poll.
+        can_resume = reader.can_resume(cursor)
+        if can_resume is None:  # Send nothing, and ask again at the next poll.
             return Page(cursor)
-        return page if is_intact else _reset(reader, cursor)
+        return page if can_resume else _reset(reader, cursor)
 
 
 def _reset(reader: _Reader, cursor: Cursor) -> Page:
@@ -168,7 +162,12 @@ def _reading(name: str) -> Iterator[_Reader]:
 
 
 class _Reader:
-    """Reads one stream on this thread's connection."""
+    """
+    Reads one stream on this thread's connection.
+
+    `state` describes the stream as of the latest `read()`: its `identity`, its `head`, and `earlier`, the position and time
+    of the newest entry up to where that read began, or None. A read with `limit=0` only refreshes it.
+    """
 
     def __init__(self, name: str, fence: _Fence) -> None:
         self.fence = fence
@@ -201,7 +200,7 @@ class _Reader:
         size = sum(len(row.payload) for row in rows)
         return Page(end=ids[-1], entries=entries, ids=ids, size=size, has_more=state.head > last)
 
-    def pass_gap(self, after: int) -> bool:
+    def may_pass_gap(self, after: int) -> bool:
         """Return whether another `read()` may get past the gap that stopped the last one."""
         before = max(after, self.fence.passable)
         self._observe()
@@ -218,7 +217,7 @@ class _Reader:
         # A gap that may not be passed yet can still be filled by an open append, so it is no loss.
         return self.fence.passable > after and self._may_have_expired(after)
 
-    def is_intact(self, cursor: Cursor) -> bool | None:
+    def can_resume(self, cursor: Cursor) -> bool | None:
         """
         Return whether a browser can resume here from another server's cursor, without missing an entry.
 

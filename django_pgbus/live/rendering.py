@@ -47,8 +47,7 @@ class ViewContext:
         self._thread = threading.get_ident()
         self._language = translation.get_language()
         self._zone = timezone.get_current_timezone()
-        # The values that `_variables` had when `run()` last found the view's language and time zone still active. As long
-        # as the values are the same, it need not look at those two again.
+        # The values of `_variables` when `run()` last found the view's language and time zone still active
         self._checked_values: list[Any] | None = None
         # A sync view's schema is remembered even if it is the public one. An async view has its own connection object, which
         # the middleware of django-tenants never saw. There the public schema is only a default, so it is not remembered.
@@ -62,7 +61,7 @@ class ViewContext:
     def run(self, function: Callable[..., T], *args: Any) -> T:
         """Call a function in the view's context. In an event loop, await `enter_event_loop()` first."""
         if self._thread != threading.get_ident():
-            self._variables.run(async_to_sync(_cross_threads))
+            self._variables.run(async_to_sync(_move_locals_to_this_thread))
             self._thread = threading.get_ident()
         # This shortcut avoids reading the language and time zone, which costs more than rendering most updates.
         if self._is_unchanged_since_check():
@@ -72,7 +71,7 @@ class ViewContext:
     async def enter_event_loop(self) -> None:
         """Move the context to the event loop's thread. `run()` cannot, because `async_to_sync()` fails in that thread."""
         if self._thread != threading.get_ident():
-            await asyncio.create_task(_cross_threads(), context=self._variables)
+            await asyncio.create_task(_move_locals_to_this_thread(), context=self._variables)
             self._thread = threading.get_ident()
 
     def _is_unchanged_since_check(self) -> bool:
@@ -97,7 +96,7 @@ class ViewContext:
             return function(*args)
 
 
-async def _cross_threads() -> None:
+async def _move_locals_to_this_thread() -> None:
     """Make the context's asgiref `Local` values visible here. They belong to one thread until asgiref itself moves them."""
     await sync_to_async(lambda: None, thread_sensitive=False)()
 

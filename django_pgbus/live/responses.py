@@ -4,9 +4,8 @@ Send a client's updates as server-sent events.
 Under ASGI the response stays open. Under WSGI it sends what is available and ends, because an open response would hold a
 thread. The browser then reconnects with the last event's id.
 
-A *client* holds the state of one response. Under ASGI it gets its updates from a *feed*, which polls for many clients, and
-the *hub* has all feeds of the process. In the response, `retry:` says after how many milliseconds the browser reconnects,
-and a line that starts with a colon is a comment. A `reset` event makes the browser reload its page.
+In the response, `retry:` says after how many milliseconds the browser reconnects, and a line that starts with a colon is a
+comment. A `reset` event makes the browser reload its page.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ HEADERS: Final = {
 POLL_AGAIN: Final = b"retry: 1000\n"
 RETRY_AFTER_SECONDS: Final = 10  # on average, for a client of a full process
 # Under ASGI each request takes its own database connection, so the clients of a process must not all return at once.
-RETURNS_A_SECOND: Final = 10
+RECONNECTS_PER_SECOND: Final = 10
 MIN_SPREAD_SECONDS: Final = 2.0
 MAX_SPREAD_SECONDS: Final = 30.0
 WARNING_SECONDS: Final = 60.0  # between two warnings that the process is full
@@ -134,7 +133,7 @@ def _retry_field(request: HttpRequest, min_seconds: float, max_seconds: float) -
 
 def _spread_retry(request: HttpRequest, clients: int) -> bytes:
     """Tell the browser when to reconnect, if this many clients lose their responses together."""
-    seconds = min(max(clients / RETURNS_A_SECOND, MIN_SPREAD_SECONDS), MAX_SPREAD_SECONDS)
+    seconds = min(max(clients / RECONNECTS_PER_SECOND, MIN_SPREAD_SECONDS), MAX_SPREAD_SECONDS)
     return _retry_field(request, seconds / 4, seconds)
 
 
@@ -143,7 +142,7 @@ async def _wait_for_turn_to_reset(shared: hub.Hub) -> None:
     now = time.monotonic()
     seconds = max(shared.next_reset_at - now, 0)
     if seconds < MAX_SPREAD_SECONDS:
-        shared.next_reset_at = now + seconds + 1 / RETURNS_A_SECOND
+        shared.next_reset_at = now + seconds + 1 / RECONNECTS_PER_SECOND
     else:  # All turns within the longest wait are taken.
         seconds = random.uniform(0, MAX_SPREAD_SECONDS)  # noqa: S311
     await asyncio.wait([shared.stopping], timeout=seconds)
@@ -155,7 +154,7 @@ def _lifetime(request: Any, shared: hub.Hub) -> float:
     _, port = request.scope.get("server") or (None, None)
     # A stopping server waits for its open responses, so they must be short if the hub cannot watch for that stop. Only
     # Django's test client, which has no server to stop, gives the port as a string.
-    if not isinstance(port, str) and not shared.watch(port):
+    if not isinstance(port, str) and not shared.watch_for_stop(port):
         seconds = min(seconds, hub.UNWATCHED_RESPONSE_SECONDS)
     return seconds * random.uniform(0.75, 1)  # noqa: S311
 
@@ -200,10 +199,9 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
                 chunk += _spread_retry(request, clients=1)
             elif (clients := len(_open_clients)) >= clients_for_next_retry:
                 # If the process is killed, all its browsers would reconnect together. So each is sent a random delay in
-                # advance, from a range that grows with the number of clients. A new delay is sent once there are half as
-                # many clients again as that range was made for.
+                # advance, from a range that grows with the number of clients. It is renewed when that has grown by half.
                 chunk += _spread_retry(request, clients)
-                clients_for_next_retry = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
+                clients_for_next_retry = 1.5 * max(clients, RECONNECTS_PER_SECOND * MIN_SPREAD_SECONDS)
             # A stopping server ends all responses together. It is checked only here, so that the short delay above does
             # not replace the one that was sent in advance.
             is_last = is_last or server_stopping.done()

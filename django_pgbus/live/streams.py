@@ -1,11 +1,8 @@
 """
 `stream_response()`: send a stream's entries to a browser.
 
-A *client* is one response, and its *cursor* is the position up to which it has read. A cursor's *identity* names the server
-that issued the position. Each event has a cursor as its id, after which a browser resumes when it reconnects. A `reset`
-event tells the browser that it may have missed entries, so that it reloads. Under ASGI, one *feed* polls the stream for all
-clients of the process, one *page* of entries at a time. The *hub* runs the feeds' queries in a thread, and wakes a feed
-when its stream is appended to.
+Each event's id is a cursor, after which the browser resumes when it reconnects. A `reset` event tells the browser that it
+may have missed entries, so that it reloads. Under ASGI, one `StreamFeed` polls for all clients of the process.
 """
 
 from __future__ import annotations
@@ -80,7 +77,7 @@ class StreamFeed(hub.Feed):
     async def poll(self) -> bool:
         """Read and keep the next page. Return whether it was full, so that the next poll follows at once."""
         try:
-            page = await self.hub.call(self._read)
+            page = await self.hub.call_or_none(self._read)
         except Exception:  # Each client then reads by itself, and its response raises the error.
             self.cursor = None
             return False
@@ -92,8 +89,7 @@ class StreamFeed(hub.Feed):
             self._trim()
             self._pages.append(_KeptPage(self.cursor.position, page))
         self.cursor = page.end
-        # More entries may follow this page, so ask for an early poll. That matters if the page is not full, because it has
-        # stopped at a gap or is a reset: the feed then waits only for its shortest pause, and not for the usual interval.
+        # A page that stopped at a gap or is a reset is not full, but the next poll should still come early.
         if page.has_more:
             self.poll_requested.set()
         return len(page.entries) == PAGE_ENTRIES or page.size >= PAGE_BYTES
@@ -159,9 +155,8 @@ class StreamClient(responses.Client):
             self.is_finished = True
             return b""
         else:  # The client reads for itself, as when it is new, is still catching up, or has another server's cursor.
-            page = await feed.hub.call(read_page, self._name, cursor)
-        # The page is None while the database cannot be read.
-        if page is None or (page.end == cursor and not page.is_reset):
+            page = await feed.hub.call_or_none(read_page, self._name, cursor)
+        if page is None or (page.end == cursor and not page.is_reset):  # an outage, or nothing new
             await feed.polled.wait()
             return b""
         return self._events(page)

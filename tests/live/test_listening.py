@@ -68,7 +68,7 @@ def test_the_response_ends_when_the_socket_is_closed(listener, monkeypatch, clos
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("declared")
 def test_resets_take_turns_and_a_stopping_server_leaves_them_to_the_next(listener, monkeypatch):
-    monkeypatch.setattr(responses, "RETURNS_A_SECOND", 1 / 600)
+    monkeypatch.setattr(responses, "RECONNECTS_PER_SECOND", 1 / 600)
     monkeypatch.setattr(responses, "MAX_SPREAD_SECONDS", 6000)
     orders, request = made("orders"), AsyncRequestFactory().get("/", {"after": "99"})
     request.scope["server"] = listener.getsockname()

@@ -409,8 +409,8 @@ def test_a_reconnecting_client_is_served_from_memory(orders, monkeypatch):
             assert await take(present, 2) == [2, 3]
             while feed.cursor.position < 3:
                 await feed.polled.wait()
-            calls, call = [], feed.hub.call
-            monkeypatch.setattr(feed.hub, "call", lambda *args: calls.append(args[0]) or call(*args))
+            calls, call = [], feed.hub.call_or_none
+            monkeypatch.setattr(feed.hub, "call_or_none", lambda *args: calls.append(args[0]) or call(*args))
             async with away.connected() as events:
                 assert await take(events, 2) == [2, 3]
             assert positions.read_page not in calls
@@ -499,8 +499,8 @@ def test_the_readers_lock_timeout_does_not_apply_to_receivers():
     async def report_an_error():
         shared = hub.Hub()
         try:
-            await shared.call(signals.report_error, "live", ValueError())
-            return await shared.call(execute, query)
+            await shared.call_or_none(signals.report_error, "live", ValueError())
+            return await shared.call_or_none(execute, query)
         finally:
             shared.remove_idle_feeds(None)
 
@@ -535,7 +535,7 @@ def test_the_shared_connection_reads_a_small_stream_by_index(orders):
         return "\n".join(line for (line,) in execute(f"EXPLAIN {sql.READ_ENTRIES.of(id).sql}", params))
 
     async def on_the_shared_connection():
-        return await hub.feed_for(streams.StreamFeed, "orders").hub.call(plan)
+        return await hub.feed_for(streams.StreamFeed, "orders").hub.call_or_none(plan)
 
     assert f"Seq Scan on pgbus_stream_{id}_" in plan()
     assert f"Seq Scan on pgbus_stream_{id}_" not in async_to_sync(on_the_shared_connection)()
