@@ -1,8 +1,7 @@
 """
 Read and validate the `ORIGIN`, `BROKERS`, `REMOTES` and `INBOXES` keys of the `PGBUS` setting.
 
-A subject consists of names that are separated by dots. The broker's *stream* (`STREAM`) stores the messages of all subjects
-that start with `PREFIX`. It is not a pgbus stream.
+`STREAM` is the broker's own stream, not a pgbus stream. It stores the messages of all subjects that start with `PREFIX`.
 
 No error repeats a credential or a server URL, and no traceback includes a frame that holds one.
 """

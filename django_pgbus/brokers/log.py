@@ -1,4 +1,4 @@
-"""The log line for each signal about inboxes. In a text, `{message|messages}` is the singular and the plural."""
+"""The log line for each signal about inboxes."""
 
 from __future__ import annotations
 

@@ -72,7 +72,7 @@ class RelayStats:
 
     @property
     def name(self) -> str:
-        """The relay has no name of its own, so it is shown under that of its consumer group."""
+        """The name of the relay's consumer group, since a relay has none of its own."""
         return f"{self.relay.stream}/{self.relay.group}"
 
     @property
@@ -84,7 +84,7 @@ class RelayStats:
 
 
 def has_inboxes() -> bool:
-    """Answer from the raw setting, without validating its entries."""
+    """Return whether `INBOXES` is set, without validating its entries."""
     return bool(get_settings().INBOXES)
 
 

@@ -16,8 +16,7 @@ def purge_ids(bookmark: Bookmark | None = None) -> int:
     """
     Delete a batch of the ids that are older than `INBOX_RETENTION`, and return how many.
 
-    A message that arrives again after that is no longer recognised as a duplicate. `bookmark` remembers where the previous
-    batch ended.
+    A message that arrives again after that is no longer recognised as a duplicate.
 
     Locks: inbox_messages (SKIP LOCKED).
     """

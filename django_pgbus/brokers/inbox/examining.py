@@ -3,8 +3,6 @@ Decide what a message asks for, and whether its inbox allows that.
 
 Anyone who can write to the broker chooses the bytes. The stored payload is therefore never copied from the message. It is
 encoded again from the arguments alone, so that a message cannot bring chain links or other members that name code.
-
-A `Document` has what a job stores around its payload: here, the trace and the middleware context.
 """
 
 from __future__ import annotations
@@ -42,7 +40,7 @@ class JobToEnqueue(NamedTuple):
 
     task: AnyTask
     payload: Payload
-    document: Document
+    document: Document  # the trace and the middleware context
     group: Hashable  # Jobs of one group can be inserted by one statement.
     takes_locks: bool  # Two groups that lock keys could deadlock, so they are stored in separate transactions.
     has_secrets: bool  # If the enqueue fails, the dead letter's body is then masked.

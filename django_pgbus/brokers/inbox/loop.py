@@ -1,16 +1,12 @@
 """
 The threads that move messages from brokers into the database.
 
-Each inbox has a `Fetcher`, which fetches batches of messages, and acknowledges them once they are stored. It also reads the
-broker's *status* from time to time. Its `contact` holds that status and whether the broker answers. One `InboxLoop` stores
-the batches of all inboxes of the process on one connection, and *saves* each inbox's contact and totals for operators.
+Each inbox has a `Fetcher`, which fetches batches of messages, acknowledges them once they are stored, and reads the
+broker's status from time to time. One `InboxLoop` stores the batches of all inboxes of the process on one connection, and
+saves each inbox's state for operators.
 
-The broker numbers its messages with a *sequence*. A message is *dropped* if the broker's retention deletes it unread. The
-broker has *lost* data if it no longer has messages that it should have, as after a power cut. A message's
-*broker id* names it in the broker, and is not reused after such a loss. The *identity* is a random id that marks an inbox's
-subscription as this database's. A fetcher's `_known` holds it, with how far the inbox had read at the last status.
-
-Both classes inherit `_failures`, the number of their steps in a row that have raised an error.
+Messages are "dropped" if the broker's retention deletes them unread, and "lost" if the broker no longer has them although
+it should, as after a power cut.
 """
 
 from __future__ import annotations
@@ -47,7 +43,7 @@ class _RunningInbox:
     saved_at: float = float("-inf")
 
     @property
-    def has_news(self) -> bool:
+    def has_unsaved_changes(self) -> bool:
         """Whether a message was counted since the last save, or the status was read again, even with the same values."""
         return bool(self.unsaved_totals) or self.fetcher.contact.status is not self.saved_contact.status
 
@@ -84,7 +80,7 @@ class InboxLoop(ConnectedLoop):
             if not inbox.fetcher.drained or inbox.unsaved_totals:
                 return False
             # The broker's last status is worth saving too, but not worth waiting for a database that is down.
-            if inbox.has_news and not self._failures:
+            if inbox.has_unsaved_changes and not self._failures:
                 return False
         return True
 
@@ -150,15 +146,15 @@ class InboxLoop(ConnectedLoop):
         fetcher.wake()
 
     def _save_if_due(self, inbox: _RunningInbox) -> None:
-        """Save the state at once after a loss or a change of availability, soon if there is news, and otherwise rarely."""
+        """Save the state at once after a loss or a change of availability, soon after other changes, and else rarely."""
         contact = inbox.fetcher.contact
         if contact.answered_at is None and not contact.error:  # The first call to the broker has not ended yet.
             return
         previous = inbox.saved_contact
         is_urgent = contact.failing_since != previous.failing_since or contact.lost_at != previous.lost_at
-        if is_urgent or (inbox.has_news and inbox.fetcher.draining):  # A shutdown waits until the news is saved.
+        if is_urgent or (inbox.has_unsaved_changes and inbox.fetcher.draining):  # A shutdown waits for this save.
             interval = 0.0
-        elif inbox.has_news:
+        elif inbox.has_unsaved_changes:
             interval = BUSY_STATUS_SECONDS
         else:
             # Show operators that the worker is alive. The fetcher's next status normally causes a save before this.
@@ -200,7 +196,8 @@ class Fetcher(Loop):
         self.empty_at = float("-inf")
         self.draining = False
         self.is_unavailable = False  # `--burst` does not wait for such a broker, and exits with 1.
-        self._known = KnownInbox(identity="", is_new=False)  # Nothing is fetched until `identify()` replaces this.
+        # This database's identity, and how far the inbox had read. Nothing is fetched without an identity.
+        self._known_inbox = KnownInbox(identity="", is_new=False)
         self._batch_to_acknowledge_again: list[Incoming] = []
         self._has_acknowledged_last_batch = False
         self._wake_inbox_loop = wake_inbox_loop
@@ -215,8 +212,8 @@ class Fetcher(Loop):
 
     def identify(self, known: KnownInbox) -> None:
         """Start fetching for the database with this identity."""
-        if known.identity != self._known.identity:
-            self._known = known
+        if known.identity != self._known_inbox.identity:
+            self._known_inbox = known
             self._status_at = float("-inf")  # The next step then claims the subscription before it fetches.
             self.wake()
 
@@ -228,7 +225,7 @@ class Fetcher(Loop):
         transport = get_transport(self.inbox.broker)
         self._acknowledge_stored(transport)
         self._has_acknowledged_last_batch = has_stored_last_batch
-        if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
+        if self.draining or not self._known_inbox.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
             return MAX_WAIT_SECONDS  # The InboxLoop wakes this thread when it has an identity or has stored a batch.
 
         status_is_due = time.monotonic() >= self._status_at + self._status_interval()
@@ -293,7 +290,7 @@ class Fetcher(Loop):
     def _check_subscription(self, transport: Transport) -> None:
         """Make sure that the subscription is this database's and skips nothing, and then read the broker's status."""
         subscription = self.inbox.subscription
-        known = self._known
+        known = self._known_inbox
         if not transport.claim(subscription, known.identity):
             raise ImproperlyConfigured(
                 f"The subscription {subscription.name!r} belongs to another database with the same ORIGIN, so this "
@@ -304,7 +301,7 @@ class Fetcher(Loop):
         # The broker once had these messages, so it has lost data if their sequences are gone or name other messages.
         if transport.recover(subscription, [broker_id for broker_id in broker_ids if broker_id]):
             # Forget the old ids and sequences, or the next check would report the same loss again.
-            self._known = known = KnownInbox(known.identity, known.is_new)
+            self._known_inbox = known = KnownInbox(known.identity, known.is_new)
             self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
             signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
             self._batch_to_acknowledge_again = []  # The acknowledgements could now apply to other messages.
@@ -321,8 +318,9 @@ class Fetcher(Loop):
             # The inbox has never reached the broker before, and has acknowledged no message that the broker still has.
             # The inbox has thus missed all earlier ones, although the broker counts no drops for a new subscription.
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
-        if self._known is known:  # Otherwise the InboxLoop has just set another database's identity, which must stay.
-            self._known = KnownInbox(
+        # The InboxLoop may just have set another database's identity, which must stay.
+        if self._known_inbox is known:
+            self._known_inbox = KnownInbox(
                 known.identity,
                 is_new=False,
                 last_broker_id=status.last_broker_id,

@@ -3,10 +3,6 @@ Store batches of messages. A message's id and its effect are always written in t
 
 A batch normally takes one transaction. Each further task whose enqueue locks keys gets its own, because keys are in lock
 order only within one statement. A transaction that fails is split in halves, until the message at fault is alone.
-
-A message's *verdict* is its effect: a job, an event, a stream entry, or a refusal, which is stored as a dead letter. A
-*group* is the jobs that one statement can insert. A job is *rejected* if a uniqueness key or a limit keeps it out. Unlike a
-refusal, that leaves no dead letter.
 """
 
 from __future__ import annotations
@@ -60,7 +56,8 @@ class ReceivedBatch:
 
     stored: the messages that may be acknowledged. A message that waited too long for a lock is left out, so that the
     broker delivers it again.
-    totals: how many messages were "accepted", "duplicates", "rejected" (by a key or limit) and "dead_lettered".
+    totals: how many messages were "accepted", "duplicates", "dead_lettered", or "rejected" by a uniqueness key or a limit,
+    which leaves no dead letter.
     """
 
     stored: list[Incoming] = field(default_factory=list)
@@ -70,7 +67,7 @@ class ReceivedBatch:
 class _InboxItem(NamedTuple):
     id: str  # as it is recorded
     message: Incoming
-    verdict: Verdict
+    verdict: Verdict  # what to store for the message
 
 
 def store(inbox: InboxConfig, messages: Sequence[Incoming], batch: ReceivedBatch | None = None) -> ReceivedBatch:
@@ -167,7 +164,6 @@ def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -
     # Inside the caller's transaction, as in a project's tests, a `lock_timeout` would outlast this function.
     is_own_transaction = not connections[database()].in_atomic_block
     first_by_id = {item.id: item for item in reversed(items)}  # If a batch repeats an id, only its first item counts.
-    # `idle_timeout()` has the server end the transaction if this worker freezes, so that its locks are freed.
     with transaction.atomic(using=database()), idle_timeout():
         if is_own_transaction and lock_timeout:
             set_lock_timeout(lock_timeout)
@@ -204,7 +200,7 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
         for (id, _), job, outcome in zip(group, jobs, outcomes, strict=True):
             if isinstance(outcome, Enqueued):  # Nobody needs its TaskResult.
                 continue
-            # With `create.INBOX`, a rejected job gives an error even if its rule would drop it without raising.
+            # An inbox gets an error for a rejected job even if the job's rule would drop it without raising.
             if isinstance(error := create.result_of(job, outcome, create.INBOX), Exception):
                 rejections.append((id, job.task, error))
     return rejections

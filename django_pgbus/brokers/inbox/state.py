@@ -1,7 +1,7 @@
 """
 Keep the identity of an inbox, and record its state for operators.
 
-The *identity* is a random id that is stored both in this database and on the broker's subscription. If the two differ,
+The identity is a random id that is stored both in this database and on the broker's subscription. If the two differ,
 another database with the same `ORIGIN` reads the subscription.
 """
 

@@ -1,8 +1,8 @@
 """
 The interface between pgbus and a message broker.
 
-The broker stores all messages in one *stream*, which is not a pgbus stream, and numbers them with a *sequence*. A
-*subscription* is the position up to which one inbox has read that stream.
+The broker stores all messages in one stream, which is not a pgbus stream, and gives each a sequence number. A subscription
+is the position up to which one inbox has read that stream.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
 """
 The JetStream requests behind each method of the NATS transport. They run in the transport's event loop.
 
-This module uses JetStream's terms. The *stream* stores the messages, and numbers them with a *sequence*. With the retention
-"limits", it keeps them even once they are acknowledged. A *consumer* is the read position of one subscription: it has
-sent the messages up to `delivered`, and those up to its *floor* (`ack_floor`) are all acknowledged. The stream's and the
-consumer's *info* is the JSON in which the server describes their "config" and their state.
+This module uses JetStream's terms. The stream stores the messages, and gives each a sequence number. With the retention
+"limits", it keeps them even once they are acknowledged. A consumer is the read position of one subscription: it has sent
+the messages up to `delivered`, and those up to its `ack_floor` are all acknowledged.
 """
 
 from __future__ import annotations
@@ -314,7 +313,7 @@ async def claim(connection: NatsConnection, subscription: BrokerSubscription, id
     own_description = OWNER_PREFIX + identity
     if description != own_description and description.startswith(OWNER_PREFIX) and not force:
         return False
-    new_options = _lossless(options) | {"description": own_description}
+    new_options = _without_lossy_options(options) | {"description": own_description}
     if new_options != options:
         await save_consumer(connection, new_options)
     if subscription in connection.prepared.consumer_options:
@@ -463,7 +462,7 @@ def _require_leader(info: dict[str, Any], name: str) -> None:
         raise BrokerUnavailable(f"{name} has no leader. The cluster may have lost its quorum.")
 
 
-def _lossless(options: dict[str, Any]) -> dict[str, Any]:
+def _without_lossy_options(options: dict[str, Any]) -> dict[str, Any]:
     """Return a consumer's options without those that give up on messages, omit their bodies or delete the consumer."""
     harmful_options = ("backoff", "headers_only", "inactive_threshold")
     return {name: value for name, value in options.items() if name not in harmful_options} | {"max_deliver": -1}
@@ -494,7 +493,7 @@ async def _prepare_consumer(connection: NatsConnection, subscription: BrokerSubs
     """Make sure that the consumer exists, matches the settings and never gives up on a message. Return its options."""
     await stream_info(connection)
     options: dict[str, Any] = (await consumer_info(connection, subscription))["config"]
-    new_options = _lossless(options) | _consumer_options(connection, subscription)
+    new_options = _without_lossy_options(options) | _consumer_options(connection, subscription)
     if new_options != options:
         options = (await save_consumer(connection, new_options))["config"]
     connection.prepared.consumer_options[subscription] = options

@@ -1,9 +1,4 @@
-"""
-A broker in this process's memory, for tests.
-
-As in JetStream, the stored messages are numbered from 1 by their *sequence*, and the oldest expire after `MAX_AGE`. Each
-subscription has its own read position.
-"""
+"""A broker in this process's memory, for tests."""
 
 from __future__ import annotations
 
@@ -79,7 +74,7 @@ class MemoryTransport(Transport):
     def messages(self) -> list[Incoming]:
         """All stored messages, including the acknowledged ones."""
         with self._changed:
-            self._follow_test()
+            self._clear_if_test_ended()
             self._expire()
             return [stored.message for stored in self._stored]
 
@@ -88,7 +83,7 @@ class MemoryTransport(Transport):
     ) -> None:
         """Store a message without validation or deduplication, as if another producer had sent it."""
         with self._changed:
-            self._follow_test()
+            self._clear_if_test_ended()
             self._last_sequence += 1
             message = Incoming(id, subject, body, dict(headers or {}), f"{self._instance}:{self._last_sequence}")
             self._stored.append(_StoredMessage(self._last_sequence, self._now(), message))
@@ -194,7 +189,7 @@ class MemoryTransport(Transport):
     def _message_at(self, sequence: int) -> Incoming:
         return self._stored[sequence - self._last_expired() - 1].message
 
-    def _follow_test(self) -> None:
+    def _clear_if_test_ended(self) -> None:
         """Clear the broker if the TestCase that used it has rolled back, for which Django sends no signal."""
         if not is_test_run():
             return
@@ -207,7 +202,7 @@ class MemoryTransport(Transport):
             self._test = connections[database_alias()], block
 
     def _check_available(self) -> None:
-        self._follow_test()
+        self._clear_if_test_ended()
         if self.unavailable is not None:
             raise BrokerUnavailable(self.unavailable)
 

@@ -3,7 +3,7 @@ The transport for NATS JetStream.
 
 nats-py is asynchronous, so each transport runs an event loop in a thread of its own. Callers wait for that loop.
 
-In JetStream's terms, the *stream* stores the messages, and a *consumer* is the read position of one subscription.
+In JetStream's terms, the stream stores the messages, and a consumer is the read position of one subscription.
 """
 
 from __future__ import annotations

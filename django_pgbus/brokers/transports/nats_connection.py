@@ -4,8 +4,8 @@ One connection to a NATS server. Everything here runs in the transport's event l
 nats-py's own reconnection is turned off, because it buffers messages during an outage and sends them after the caller
 has been told that they failed. The transport opens a new connection instead.
 
-A *call* is one operation of the transport, such as a fetch. It publishes requests, and names a subject of its own (in NATS,
-an *inbox*) on which the replies arrive. `TIMEOUT` is the broker's setting for how long the server may be silent.
+Each request names a subject of its own, in NATS an "inbox", on which its replies arrive. `TIMEOUT` is the broker's setting
+for how long the server may be silent.
 """
 
 from __future__ import annotations
@@ -105,7 +105,7 @@ class NatsConnection:
         self.config = config
         self.client: Client = _TolerantClient()
         self._parser = self.client._ps = _CountingParser(self.client)
-        self.calls = 0  # The transport closes an abandoned connection only when this has returned to 0.
+        self.calls = 0  # operations in progress; the transport closes an abandoned connection only after the last
         # The server announces its size limit on connecting. A send trusts that limit only until the first call has finished.
         self.is_new = True
         self.prepared = Prepared()
@@ -183,7 +183,7 @@ class NatsConnection:
         self._waiting[done] = request
         try:
             yield
-            if not self.client.is_closed and not await _ends(done, (expires or 0) + POLL_SECONDS):
+            if not self.client.is_closed and not await _is_done_within(done, (expires or 0) + POLL_SECONDS):
                 await self._wait_while_replies_arrive(done, lambda: reply_count, has_expired=bool(expires))
         finally:
             del self._waiting[done]
@@ -203,14 +203,13 @@ class NatsConnection:
         await self._round_trip(done)  # The server's time starts once it has the request.
         last_count = count_replies()
         heard_at = time.monotonic()
-        while not await _ends(done, POLL_SECONDS):
+        while not await _is_done_within(done, POLL_SECONDS):
             if count_replies() != last_count:
                 last_count = count_replies()
                 heard_at = time.monotonic()
-            # Some servers send no final status if a pull request expires after they have begun to deliver.
             elif (last_count and has_expired) or time.monotonic() - heard_at >= self.config.timeout:
                 await self._round_trip(done)  # A large reply may still be in transit.
-                if count_replies() == last_count and not await _ends(done, 0):
+                if count_replies() == last_count and not await _is_done_within(done, 0):
                     raise TimeoutError
 
     async def _round_trip(self, done: asyncio.Future[str]) -> None:
@@ -283,7 +282,7 @@ class NatsConnection:
                 done.set_result("closed")
 
 
-async def _ends(future: asyncio.Future[str], seconds: float) -> bool:
+async def _is_done_within(future: asyncio.Future[str], seconds: float) -> bool:
     if future.done():
         return True
     finished, _ = await asyncio.wait((future,), timeout=seconds)
