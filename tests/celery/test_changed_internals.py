@@ -98,4 +98,4 @@ def test_migrate_is_refused_if_it_lacks_an_option(celery_app, name):
 
 def test_another_programs_migrate_command_is_left_alone():
     with click.Context(click.Command("migrate", callback=lambda: None)):
-        moving.take_over()
+        moving.run_and_exit_if_celery_migrate()

@@ -16,20 +16,16 @@ How a task travels:
 A job that is cancelled, expires or loses its worker misses steps 3 to 5. `hooks.py` then enqueues a `report_ends` job,
 which makes up for them (`reports.py`). Workers receive no commands: `control.py` answers those from the tables.
 
-Words:
+Celery's and kombu's words:
 
-    message         what Celery publishes: headers, properties, and the body (args, kwargs, embed)
-    Celery id       the id of an `AsyncResult`, `task_id` in the code. The job has an id of its own.
-    canvas          a chain, group or chord, or a task with callbacks or errbacks
-    embed           the part of a message's body that holds what follows in its canvas
-    envelope        the "celery" member of a job's payload, which has all of the message except its arguments
-    opaque          describes a body that is not stored as JSON, and that only a worker may decode
-    tracer          Celery's function that calls a task, then its result backend, hooks and signals
-    report          telling the result backend how a task has ended, which also counts it for a chord and calls errbacks
-    errback         a task that Celery calls or sends when another has failed (`link_error`)
-    backup          a delayed job that repeats the call of an errback, unless the worker finishes the call and deletes it
-    start mark      the record that a task without `acks_late` has started, which keeps it from starting again
-    converted task  a task that has moved from Celery to `@task`, but is still sent as a Celery message
+    message    what Celery publishes: headers, properties, and the body (args, kwargs, embed)
+    canvas     a chain, group or chord, or a task with callbacks or errbacks
+    embed      the part of a message's body that holds what follows in its canvas
+    tracer     Celery's function that calls a task, then its result backend, hooks and signals
+    errback    a task that Celery calls or sends when another has failed (`link_error`)
+
+`task_id` is always the id of an `AsyncResult`. The job has an id of its own. To report a task's end is to tell the result
+backend, which also counts it for a chord and calls errbacks.
 
 Code that relies on an internal of Celery or kombu says what it relies on. "Test:" then names the test in `tests/celery/`
 that fails if a new version behaves differently.

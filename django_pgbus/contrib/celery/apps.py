@@ -26,7 +26,7 @@ class CeleryConfig(AppConfig):
 
         requirements.SUPPORTED |= {FEATURE, BACKUPS}
         beat_init.connect(_start_beat)
-        connecting.watch()  # The transport must know who will close a Django connection before it sends on one.
+        connecting.track_connections()  # The transport must know who will close a Django connection before it sends on one.
         pre_migrate.connect(_before_migrate, sender=self)
         post_migrate.connect(_after_migrate, sender=self)
 

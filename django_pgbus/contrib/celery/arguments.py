@@ -1,9 +1,9 @@
 """
 Tell whether a Celery task rejects a message's arguments, so that the job can wait for a release that accepts them.
 
-Say a deploy adds a parameter, and an old worker claims a job that passes it. The worker then parks the job with a `Need`,
-which names the missing code. A task can still accept arguments that its function rejects, because a *hook* (its own
-`__call__()` or `before_start()`) or a receiver of `task_prerun` can change them first.
+Say a deploy adds a parameter, and an old worker claims a job that passes it. The worker then parks the job. A task can still
+accept arguments that its function rejects, because a hook (its own `__call__()` or `before_start()`) or a receiver of
+`task_prerun` can change them first.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """
-Keep the call of an errback in a delayed job, its *backup*, so that another worker makes the call if this one is killed.
+Keep the call of an errback in a delayed job, its backup, so that another worker makes the call if this one is killed.
 
 An errback is a task that Celery calls when another has failed. The worker postpones the backup while the errback runs, and
 deletes it afterwards. Running the failed task again would also repeat the errback, but the task might then succeed and send
@@ -62,7 +62,7 @@ def store(call: partial[Any], payload: str, queue: str, time_limit: float | None
         due=_delay(),
         constraints=Constraints(requires=frozenset({BACKUPS})),  # Only a worker that knows backups may run it.
     )
-    # A backup is not the project's own job. As a `PLACEHOLDER`, it joins no batch and sends no signal.
+    # A backup is not the project's own job, so it joins no batch and sends no signal.
     [outcome] = create.create([job], create.PLACEHOLDER)
     assert isinstance(outcome, Enqueued)
     return outcome.id
@@ -78,7 +78,7 @@ def load(name: str, packed: list[str]) -> partial[Any]:
 
 
 @contextmanager
-def held_back(ids: list[int]) -> Iterator[None]:
+def kept_delayed(ids: list[int]) -> Iterator[None]:
     """Keep backups from becoming due during the block."""
     is_over = threading.Event()
 

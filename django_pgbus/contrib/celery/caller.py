@@ -1,8 +1,4 @@
-"""
-Find out which Celery app sends a message, and with which options. The transport is told neither, so this reads the stack.
-
-A message that is sent *at once* is committed on its own, outside the caller's transaction.
-"""
+"""Find out which Celery app sends a message, and with which options. The transport is told neither, so read the stack."""
 
 from __future__ import annotations
 
@@ -27,14 +23,14 @@ class Caller(NamedTuple):
     options: Mapping[str, Any]
 
     def sends_at_once(self, name: str) -> bool:
-        """Return the call's `send_at_once`, or else the task's, or else the project's."""
+        """Return whether to send outside the caller's transaction, as the call says, or else the task or the project."""
         if (option := self.options.get("send_at_once")) is not None:
             return _checked_flag(option)
         # Reading `app.tasks` would finalize the app.
         task = self.task or (self.app.tasks.get(name) if self.app.finalized else None)
         return sends_at_once(task)
 
-    def pauses(self) -> Iterator[float]:
+    def retry_pauses(self) -> Iterator[float]:
         """Yield the seconds to wait before each retry of the send, as `retry`, `retry_policy` and their settings ask."""
         conf = self.app.conf
         retry = self.options.get("retry")

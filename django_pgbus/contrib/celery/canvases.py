@@ -1,10 +1,10 @@
 """
-Find the jobs of a *canvas*: a Celery chain, group or chord.
+Find the jobs of a canvas: a Celery chain, group or chord.
 
 A job is registered under the ids that its canvas ends in, which are those that Celery gives the caller. `root_id` would not
 do, because a task passes it on to everything that it sends.
 
-A message's `embed` holds the rest of its canvas as *signatures*: {"task", "kwargs", "options", "subtask_type"}. A nested
+A message's `embed` holds the rest of its canvas as signatures: {"task", "kwargs", "options", "subtask_type"}. A nested
 canvas has its members in "kwargs", and "options" can hold a further "chain" or "chord".
 Test: test_canvas_display.py::test_the_id_of_a_canvas_and_each_member_find_all_its_jobs
 """

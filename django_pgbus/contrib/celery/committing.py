@@ -1,17 +1,11 @@
 """
-Commit the end of a Celery job: its report, the messages that follow from it, and its outcome.
+Commit the end of a Celery job: the report to the result backend, the messages that follow from it, and the job's outcome.
 
-The *report* tells Celery's result backend how the task has ended. It can send messages, such as the next link of a chain,
-which are *held* until the commit. It can also call *errbacks*, the tasks that handle a failure. A *backup* is a delayed job
-that repeats such a call if this worker is killed.
-
-If the backend reads and writes the pgbus database, or stores nothing, all three are one transaction (`is_atomic`). Any
-other backend is written first, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an
-outage is over.
+If the backend reads and writes the pgbus database, or stores nothing, all three are one transaction. Any other backend is
+written first, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
 
 A task without `acks_late` (`at_most_once`) goes on after losing its lease, because no other run would start it. It then
-*takes back* its job, from the queue or the dead letters. If the task has errbacks, its job `stays_dead` instead of leaving
-the dead letters, because the report of the dead letter calls them, and that cannot be undone.
+takes its job back from the queue or the dead letters.
 """
 
 from __future__ import annotations
@@ -71,30 +65,29 @@ class Commit:
             result_model is not None and router.db_for_read(result_model) == self.results_alias
         )
         shares_transaction = self._reads_results_from_primary and self.results_alias == database()
-        self.is_atomic = shares_transaction or isinstance(backend, DisabledBackend)
+        self.reports_in_transaction = shares_transaction or isinstance(backend, DisabledBackend)
 
-        self.held: list[tuple[NewJob, str]] = []  # each with its Celery id
-        # A report sets this while its messages must not wait for the outcome. `take()` then stores each instead of
-        # holding it.
-        self.stores_at_once = False
-        self.may_have_sent = False  # If set, a message is skipped when an earlier run has already created its job.
-        self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
-        self.stays_dead = False  # `Ending` sets this, because it knows the task's errbacks.
+        self.held_messages: list[tuple[NewJob, str]] = []  # They wait for the commit, each with its Celery id.
+        self.stores_at_once = False  # set by a report whose messages must not wait for the commit
+        self.skips_already_sent = False  # set if an earlier run may have sent the same messages
+        self.has_left_dead_letters = False  # If so, the job's failure may have been reported.
+        # Set for a task with errbacks, because the report of its dead letter calls them, and that cannot be undone.
+        self.must_not_leave_dead_letters = False
         self.errbacks: Errbacks | None = None  # The caller makes the calls that a report has postponed.
 
-    def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
-        """Hold a message for the commit, or store it now. As `sending.intercept`, return True so `send()` skips it."""
+    def hold_or_store(self, job: NewJob, headers: dict[str, Any]) -> bool:
+        """Hold a message for the commit, or store it now. Return True, so that `sending.send()` does not store it."""
         job.batch = self.delivery.batch
         task_id = str(headers["id"])
         if not self.stores_at_once:
-            self.held.append((job, task_id))
+            self.held_messages.append((job, task_id))
             return True
 
         try_numbers = itertools.count()
 
         def send() -> None:
             is_repeated = next(try_numbers) > 0  # The reply to an earlier try may have been lost.
-            self._send(job, task_id, may_exist=is_repeated or self.may_have_sent)
+            self._send(job, task_id, may_exist=is_repeated or self.skips_already_sent)
 
         self._retry_through_outages(send)
         return True
@@ -108,7 +101,7 @@ class Commit:
                 return
             # Another worker may have failed the job as lost, so try to take it back first.
             with _atomic(database()):
-                if self.stays_dead:
+                if self.must_not_leave_dead_letters:
                     # If the job has failed, the other worker calls its errbacks. Raise rather than report a second end.
                     self._lock_or_abort()
                 else:
@@ -129,12 +122,12 @@ class Commit:
         With `keep_partial_report`, a report that raises is not undone, because a hook must not undo the failure that it is
         told about. Its error is raised after the commit, and the outcome is left to the caller.
         """
-        held_before = len(self.held)
+        held_before = len(self.held_messages)
         report_errors: list[Exception] = []
 
         def make_report() -> None:
             # An outage repeats this function, so forget what the previous try has left.
-            del self.held[held_before:]
+            del self.held_messages[held_before:]
             report_errors.clear()
             try:
                 self._report_postponing_errbacks(report)
@@ -146,11 +139,11 @@ class Commit:
         def outcome_to_store() -> Success | DeadLettered | None:
             return None if report_errors else outcome
 
-        intercept_reset_token = sending.intercept.set(self.take)
+        intercept_reset_token = sending.intercept.set(self.hold_or_store)
         # The task's work is done and no caller could handle a refusal, so no message of the report is too large.
         size_reset_token = payloads.is_exempt_from_size_limit.set(lambda headers: True)
         try:
-            if self.is_atomic:
+            if self.reports_in_transaction:
                 try:
                     self._report_inside_commit(make_report, outcome_to_store)
                 except Error as error:
@@ -158,17 +151,17 @@ class Commit:
                         raise
                     # A signal's receiver has closed the connection, or its statement has failed. The rollback has undone
                     # the whole report, even a partial one that was to be kept, so make it again without a transaction.
-                    self.is_atomic = False
-            if not self.is_atomic:
+                    self.reports_in_transaction = False
+            if not self.reports_in_transaction:
                 self._report_before_commit(make_report, outcome_to_store)
         except BaseException:
-            del self.held[held_before:]
+            del self.held_messages[held_before:]
             raise
         finally:
             self.stores_at_once = False
             sending.intercept.reset(intercept_reset_token)
             payloads.is_exempt_from_size_limit.reset(size_reset_token)
-        self.held.clear()
+        self.held_messages.clear()
         if report_errors:
             raise report_errors[0]
 
@@ -212,11 +205,12 @@ class Commit:
             report()
             return
         self.errbacks.calls.clear()
-        must_wait = self.is_atomic or self._has_separate_transaction() or self.errbacks.need_backups
+        must_wait = self.reports_in_transaction or self._has_separate_transaction() or self.errbacks.need_backups
         with self.errbacks.postponed() if must_wait else nullcontext():
             report()
 
     def _store_backups(self) -> None:
+        """Store the delayed jobs that call the errbacks if this worker is killed."""
         if self.errbacks:
             self.errbacks.store_backups(self.delivery.queue)
 
@@ -231,8 +225,8 @@ class Commit:
                     return
                 transaction.on_commit(self._stop_holding, using=database())
                 first_step()
-                for job, task_id in self.held:
-                    self._send(job, task_id, may_exist=self.may_have_sent)
+                for job, task_id in self.held_messages:
+                    self._send(job, task_id, may_exist=self.skips_already_sent)
                 outcome = get_outcome()
                 if isinstance(outcome, Success):
                     end.complete_transactional(outcome)
@@ -303,9 +297,11 @@ class Commit:
             return False
         if take_back(delivery, self._worker):
             return True
-        if self.stays_dead or not sql.TAKE_BACK_DEAD.execute(**_take_back_parameters(delivery, self._worker)):
+        if self.must_not_leave_dead_letters or not sql.TAKE_BACK_DEAD.execute(
+            **_take_back_parameters(delivery, self._worker)
+        ):
             return False
-        self.was_dead = True
+        self.has_left_dead_letters = True
         delivery.batch = None  # The batch has counted the failure, as before a redrive.
         return True
 

@@ -1,8 +1,7 @@
 """
 Carry out Celery's remote control commands. The calling process answers for the workers, from the tables.
 
-Celery expects one reply from each *node*. Here, a node is the worker processes that share a name. A job's *envelope* is the
-stored headers and properties of its Celery message. To *revoke* a Celery id is to cancel its present and future jobs.
+Celery expects one reply from each node. Here, a node is the worker processes that share a name.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """
-Run a Celery message for a *converted* task, which has moved to `@task`, as a native job.
+Run a Celery message for a converted task, one that has moved to `@task`, as a native job.
 
-Celery must still hear of the job's end, to store the result and continue the canvas (the chain, chord or callbacks in the
-message's `embed`). So a second job *replays* that end: it runs Celery's tracer on a stand-in for the task.
+Celery must still hear of the job's end, to store the result and continue the chain, chord or callbacks. So a second job
+runs Celery's tracer on a stand-in for the task.
 """
 
 from __future__ import annotations
@@ -77,14 +77,14 @@ class RunnableConvertedTask(RunnableTask):
             options = document.to_store(self.task, payloads.time_in(message.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)
 
-        # The job may have been sent before the conversion, without the task's rules. `UNBOUND_RULES` makes the worker add
-        # them. That is needless for a rule that applies to older jobs anyway (`covers_backlog`), such as a rate limit.
+        # The job may have been sent before the conversion, without the task's rules, so have the worker add them. That is
+        # needless for a rule that applies to older jobs anyway, such as a rate limit.
         stored_constraints = constraints.read(job.constraints)
         if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored_constraints)):
             job.constraints = stored_constraints.requiring(UNBOUND_RULES).text()
 
 
-class Replay(Task):  # type: ignore[misc]
+class ConvertedTaskStandIn(Task):  # type: ignore[misc]
     """Stands in for a converted task in Celery's tracer, and returns or raises what its job has stored."""
 
     acks_late = True  # A native task runs at least once, and so do its errbacks.
@@ -124,13 +124,13 @@ def runnable_of(name: str) -> RunnableConvertedTask | None:
         return None
 
 
-def replay_of(job: FoundJobRow) -> Replay | None:
+def stand_in_for(job: FoundJobRow) -> ConvertedTaskStandIn | None:
     """Return the stand-in for an ended job, or None if its task is not a converted one."""
     # A Celery task reports its own success, so a successful job that gets here is a converted task's.
     if job.state != "succeeded" and runnable_of(job.task) is None:
         return None
     # `bind()` stores the app in `_app`. Reading `app` instead would bind the class to the current app.
     # Test: test_converted.py::test_results_reach_a_chord_and_errors_an_errback
-    if Replay._app is not celery_app():
-        Replay.bind(celery_app())
-    return Replay(job)
+    if ConvertedTaskStandIn._app is not celery_app():
+        ConvertedTaskStandIn.bind(celery_app())
+    return ConvertedTaskStandIn(job)

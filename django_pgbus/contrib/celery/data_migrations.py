@@ -53,8 +53,7 @@ def hold(job: NewJob, task_id: str) -> bool:
     """Keep a job in the caller's transaction if it cannot be created yet. Return whether it was kept."""
     global _held_count
     tables = sql.TABLES.row()
-    # The job can be created once the tables of pgbus are ready. While earlier messages are still held (`has_held`), it is
-    # held too, so that it does not overtake them.
+    # While earlier messages are still held, this one is held too, so that it does not overtake them.
     if tables.has_ids and not tables.has_held and has_current_schema():
         return False
     if not tables.has_held:

@@ -1,8 +1,8 @@
 """
 Show Celery jobs to operators, and find them by their Celery id.
 
-A job's *envelope* is its stored Celery message, without the arguments. It has either "embed", with the tasks that follow
-in its canvas, or an *opaque* "body", such as a pickle, which only a worker may decode.
+A job's envelope is its stored Celery message, without the arguments. It has either "embed", with the tasks that follow in
+its canvas, or an opaque "body", such as a pickle, which only a worker may decode.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ def _gives_result_to_secret_task(part: Any) -> bool:
     """
     Return whether a task in this part of a canvas gets the result as an argument, and has arguments that must be hidden.
 
-    `part` is None, a list of parts, or a *signature*: the dict that describes one task, chain, group or chord.
+    `part` is None, a list of parts, or a signature: the dict that describes one task, chain, group or chord.
     """
     if not isinstance(part, dict):
         return any(map(_gives_result_to_secret_task, part or ()))

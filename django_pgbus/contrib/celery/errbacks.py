@@ -1,10 +1,10 @@
 """
 Postpone the errbacks that Celery calls directly, instead of sending them, until a task's end is committed.
 
-An *errback* is a task that handles the failure of another. The result backend calls it while it stores the failure. Inside
+An errback is a task that handles the failure of another. The result backend calls it while it stores the failure. Inside
 that transaction, an errback could not handle a database error or commit its own work, and it would run again whenever the
-transaction is repeated. The errbacks of a task with `acks_late` also get *backups*: delayed jobs that repeat the calls if
-the worker is killed (`backups.py`).
+transaction is repeated. The errbacks of a task with `acks_late` also get backups: delayed jobs that repeat the calls if
+the worker is killed.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Errbacks:
         """Make the postponed calls, and delete the backup of each as soon as it has ended."""
         if not self.calls:
             return
-        with backups.held_back(list(self._backup_ids.values())):
+        with backups.kept_delayed(list(self._backup_ids.values())):
             while self.calls:
                 errback = self.calls.pop(0)
                 call_logged(errback)

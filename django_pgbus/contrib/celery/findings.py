@@ -1,9 +1,8 @@
 """
 The differences that a Celery project meets on pgbus. The system checks and `pgbus celery-check` both report this list.
 
-Each function that takes a `Project` yields the *findings* on one subject. Everything here works before the *switch* of the
-broker to `pgbus://`: on any broker, without this package's app, and without a connection. `project.sources` has the *places*
-(file and line) that a search of the source has found. A *creation* is a call of `Celery()` there.
+Everything here also works before the project switches its broker to `pgbus://`: on any broker, without this package's app,
+and without a connection. `project.sources` has what a search of the source has found, with files and lines.
 """
 
 from __future__ import annotations
@@ -229,9 +228,9 @@ def _other_apps(project: Project) -> Iterator[Finding]:
     # `tasks` is empty only in a command that has not loaded the tasks, because a loaded app has Celery's built-in ones.
     # Such a command has not imported the modules that may hold other apps either, so it looks for none.
     app_paths = loaded_apps() if project.tasks else {}
-    creations = project.sources.creations
+    app_creations = project.sources.app_creations
     paths_that_copy_setting = {
-        f"{creation.module}:{creation.variable}" for creation in creations if creation.copies_setting
+        f"{creation.module}:{creation.variable}" for creation in app_creations if creation.copies_setting
     }
     on_other_brokers = []
     missing_tasks = set()
@@ -247,7 +246,7 @@ def _other_apps(project: Project) -> Iterator[Finding]:
 
     # Only the source shows an app that is created in a function, or whose module is not imported.
     loaded_modules = {path.partition(":")[0] for path in app_paths.values()}
-    for creation in creations:
+    for creation in app_creations:
         if creation.module not in loaded_modules and not (creation.copies_setting or creation.reads_settings):
             on_other_brokers.append(creation.place)
 
@@ -596,8 +595,7 @@ def _serializers(project: Project) -> Iterator[Finding]:
 
 
 def _extensions(project: Project) -> Iterator[Finding]:
-    # A command that has not loaded the tasks skips the bootsteps. `is_built()` would import those that are given as
-    # paths.
+    # A command that has not loaded the tasks skips the bootsteps, so that it imports none that are given as paths.
     steps = [step for steps in project.app.steps.values() for step in steps] if project.tasks else []
     extensions = {f"The bootstep {getattr(step, 'name', step)}" for step in steps if not bootsteps.is_built(step)}
     # A signal's `receivers` are pairs of a key and a function, or a weak reference to it.
@@ -616,20 +614,20 @@ def _extensions(project: Project) -> Iterator[Finding]:
 
 
 def _control(project: Project) -> Iterator[Finding]:
-    if project.sources.signals:
+    if project.sources.unsupported_signals:
         yield Finding(
             id="pgbus.W030",
             message="revoke(terminate=True) raises NotImplementedError for any signal but SIGTERM and SIGKILL.",
             hint="Omit the signal. The task then gets an exception, so move its signal handler to a `finally` block.",
-            names=project.sources.signals,
+            names=project.sources.unsupported_signals,
             is_check=False,
         )
-    if project.sources.commands:
+    if project.sources.unsupported_commands:
         yield Finding(
             id="pgbus.W030",
             message="Some control commands raise NotImplementedError.",
             hint="Use `manage.py pgbus` to list delayed jobs and to pause queues, and the options of `runworker`.",
-            names=project.sources.commands,
+            names=project.sources.unsupported_commands,
             is_check=False,
         )
 
@@ -645,7 +643,7 @@ def _settings_module(project: Project) -> Iterator[Finding]:
     else:
         is_overridden = all(choice.settings != current for choice in choices)
     app_path = (get_settings().CELERY_APP or "").replace(":", ".")
-    creating_modules = {creation.module for creation in project.sources.creations}
+    creating_modules = {creation.module for creation in project.sources.app_creations}
     for choice in choices:
         # `celery -A proj` imports `proj`, and then `proj.celery`.
         is_of_app = choice.module in creating_modules or f"{app_path}.celery.".startswith(f"{choice.module}.")

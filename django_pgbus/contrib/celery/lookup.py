@@ -2,7 +2,7 @@
 Find the project's Celery app, load its tasks, and find them by their Celery names.
 
 A worker loads the app as `celery worker` does, and fails with it. Any other process imports what it can, because it may
-lack libraries that only workers have. To *finalize* an app is to create the tasks that its decorators have declared.
+lack libraries that only workers have. Celery's `finalize()` creates the tasks that the app's decorators have declared.
 """
 
 from __future__ import annotations

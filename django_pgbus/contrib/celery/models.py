@@ -4,7 +4,7 @@ The table that finds jobs by their Celery id.
 A send inserts the row together with its job. The members of a canvas are also listed under "pgbus:canvas:" plus the id
 of the canvas.
 
-The row also holds the *start mark*, which records that a task without `acks_late` has started. The claim records that for
+The row also holds the start mark, which records that a task without `acks_late` has started. The claim records that for
 a job that goes straight to a child which has worked before (`queues/start_marks.py`), and every orderly requeue of a job
 that did not start undoes the mark. Any other run records its start with a statement of its own.
 """

@@ -5,7 +5,7 @@ Celery's own loop ignores `broker_transport_options`, routes each message again,
 for good at a message that is refused, and can lose a message from Redis when it is interrupted. The command has no hook,
 so the first pgbus channel that it opens does the work and exits, before Celery has read a message.
 
-A *pass* reads each queue once. It is a generator that yields after each message, so that the command can stop there.
+Queues are read by generators that yield after each message, so that the command can stop there.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ POLL_SECONDS: Final = 1.0
 MAX_SHOWN_REFUSALS: Final = 20
 
 
-def take_over() -> None:
+def run_and_exit_if_celery_migrate() -> None:
     """
     If this process is `celery migrate`, move the messages and exit.
 
@@ -152,7 +152,7 @@ class Migration:
         for queue in queues_by_name.values():
             queue(self.source.default_channel).declare()  # Reading a queue that does not exist would close the channel.
         rabbit = rabbitmq.RabbitSource(self.source, list({**self.app.amqp.queues, **queues_by_name}.values()))
-        # RabbitMQ refuses to hand out single messages of some queues. `_drain()` reads those through a consumer.
+        # RabbitMQ refuses to hand out single messages of some queues, which are read through a consumer instead.
         consumer_only_names = [name for name, queue in queues_by_name.items() if rabbitmq.needs_consumer(queue)]
         # All queues share RabbitMQ's delay queues, and a message that is read but not moved is held until the command ends.
         # With --forever, the delayed tasks of queues outside -Q would thus never run. So that mode skips the delay queues,

@@ -3,10 +3,10 @@ Convert between a kombu message and a job's payload.
 
     {"args":[1],"kwargs":{},"celery":{"headers":{},"properties":{},"content-type":"application/json","embed":{}}}
 
-The member "celery" is the *envelope*, and `fields` are its members. A message's body is (args, kwargs, embed), where `embed`
-holds the tasks that follow in its canvas. A body that is not storable JSON is *opaque*: it is kept in Base64 as "body", in
-place of "embed", and the arguments are empty. Only `decode()` deserialises it, and only a worker may call that. "canvas"
-then has the ids that `canvases.py` needs.
+The member "celery" is the envelope. A message's body is (args, kwargs, embed), where `embed` holds the tasks that follow
+in its canvas. A body that is not storable JSON is opaque: it is kept in Base64 as "body", in place of "embed", and the
+arguments are empty. Only `decode()` deserialises it, and only a worker may call that. "canvas" then has the ids that
+`canvases.py` needs.
 
 kombu's JSON (`typed_json`) writes a value such as a UUID as {"__type__": "uuid", "__value__": ...}.
 Test: test_sending.py::test_typed_values_are_stored_as_for_any_task
@@ -65,9 +65,11 @@ def _encode(message: dict[str, Any]) -> str:
             fields["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
     if message["content-type"] == "application/json":
         with suppress(ValueError, TypeError):  # The body has a value such as NaN, or fits only when it is compressed.
-            args, kwargs, embed = json.loads(_bounded(_decompressed_body(message)), object_hook=_decode_shared_type)
+            args, kwargs, embed = json.loads(
+                _checked_body_size(_decompressed_body(message)), object_hook=_decode_shared_type
+            )
             return _payload_of(args, kwargs, fields | {"embed": json.loads(typed_json.dumps(embed))})
-    opaque_body = base64.b64encode(str_to_bytes(_bounded(message["body"]))).decode()
+    opaque_body = base64.b64encode(str_to_bytes(_checked_body_size(message["body"]))).decode()
     return _payload_of([], {}, fields | {"body": opaque_body})
 
 
@@ -124,7 +126,7 @@ def time_in(headers: dict[str, Any], name: str) -> datetime | None:
     return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None
 
 
-def _bounded(body: Any) -> Any:
+def _checked_body_size(body: Any) -> Any:
     """Return a message's body, or raise InvalidPayload if it is too large to be worth decoding or copying."""
     if len(body) > MAX_BODY_RATIO * arguments.size_limit():
         raise arguments.far_too_large("The Celery message takes", "message")

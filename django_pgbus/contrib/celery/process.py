@@ -1,8 +1,7 @@
 """
 Prepare a worker process for Celery's tasks, and send the signals that `celery worker` sends at each stage of its life.
 
-Celery's tasks run either in the worker process's threads or in its children. The `plan` is the process's configuration,
-which is None outside `runworker`. Celery's *join flag* makes `result.get()` raise inside a task, where it could deadlock.
+Celery's tasks run either in the worker process's threads or in its children. Outside `runworker`, there is no `plan`.
 """
 
 from __future__ import annotations
@@ -33,6 +32,7 @@ from django_pgbus.worker import stages
 SLEEP_SLICE_SECONDS: Final = 0.1
 PREDECESSOR_SECONDS: Final = 12.0  # The worker process kills a child that takes ten seconds to exit.
 _sleep_at_import: Final = time.sleep
+# Celery's "join flag", which makes `result.get()` raise inside a task, where it could deadlock
 _join_will_block: Final = ContextVar("pgbus_celery_join_will_block", default=True)
 
 
@@ -161,7 +161,7 @@ def _wait_for_predecessor() -> None:
 
 
 def _prepare_for_tasks() -> None:
-    # Celery's worker would set the join flag, which has no public setter.
+    # Celery's worker would make `result.get()` raise inside a task. The flag has no public setter.
     # Test: test_workers.py::test_limits_and_termination_interrupt_only_their_own_task
     _state._set_task_join_will_block(True)
     worker.app.loader.init_worker_process()

@@ -1,8 +1,8 @@
 """
 Tell whether a project can switch its Celery broker to pgbus. This is the work of `manage.py pgbus celery-check`.
 
-A *finding* is a difference that the project would meet, and one that *blocks* makes the project not ready. A *step* is a
-change of its settings that the switch itself needs. A *creation* is a call of `Celery()` in the project's source.
+The report has the steps, which are the changes of settings that the switch itself needs, and the findings, which are the
+differences that the project would meet.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ def _examine(path: str, settings_module: str) -> tuple[Any, dict[Any, str], list
 
 def _guess_path(code: sources.Sources) -> str:
     """Return the path of the app that the workers most likely run."""
-    named_creations = [creation for creation in code.creations if creation.variable]
+    named_creations = [creation for creation in code.app_creations if creation.variable]
     likely_creations = [creation for creation in named_creations if creation.module.rpartition(".")[2] in APP_MODULES]
     if not likely_creations and not loaded_apps():  # The views or the task modules may import an app.
         with contextlib.suppress(Exception):  # The system checks report it.
@@ -100,7 +100,7 @@ def _guess_path(code: sources.Sources) -> str:
     # A module with another name is not imported on a guess, because it might be a script.
     paths += sorted(apps_by_path, key=lambda path: not follows_setting(apps_by_path[path]))
     if not paths:
-        places = ", ".join(creation.place for creation in code.creations)
+        places = ", ".join(creation.place for creation in code.app_creations)
         hint = f" Apps are created in {places}." if places else ""
         raise LookupError(f"Found no Celery app. Pass what you pass to `celery -A` as --app.{hint}")
     return paths[0]

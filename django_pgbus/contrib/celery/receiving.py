@@ -4,8 +4,7 @@ The reading side of the `pgbus://` transport, with which `celery.contrib.migrate
 A job is deleted in a transaction that stays open while the consumer has its message, and commits only if the consumer has
 acknowledged it. No worker can claim the job meanwhile, and it is back as soon as the consumer fails or is killed.
 
-Here, a *consumer* is kombu's, and a *reader* is one that wants jobs. The others read a ".pidbox" queue, which has the
-replies to Celery's control commands. A job's *envelope* is its stored message, without the arguments.
+Here, a consumer is kombu's. It reads either jobs or a ".pidbox" queue, which has the replies to Celery's control commands.
 """
 
 from __future__ import annotations
@@ -42,13 +41,14 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def __init__(self, connection: Any, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
-        self.readers: dict[str, tuple[str, bool]] = {}  # by consumer tag: the queue, and whether acks are implied
+        # The consumers of jobs by their tag: the queue, and whether acks are implied
+        self.readers: dict[str, tuple[str, bool]] = {}
         self._scan: Iterator[tuple[int, str, bool]] = iter(())
         self._declined_ids: set[int] = set()  # the jobs that stay, which are not offered again
         self._is_native: dict[str, bool] = {}
         self._open_tag: str | None = None  # the tag of the message whose transaction is open
         self._is_consumed = False
-        moving.take_over()
+        moving.run_and_exit_if_celery_migrate()
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **kwargs: Any) -> None:  # noqa: FBT001
         """Start a consumer. kombu need not track the messages of jobs, so it is told that they need no ack."""
@@ -151,7 +151,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             ]
         except (ValueError, LookupError, TypeError):  # A worker makes the damaged job a dead letter.
             return None
-        return None if sql.IS_BARRED.tuples(id=id, task_ids=ids) == [(True,)] else message
+        return None if sql.IS_REVOKED_OR_STARTED.tuples(id=id, task_ids=ids) == [(True,)] else message
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]

@@ -52,7 +52,7 @@ TAKE = Statement(
 )
 
 # Whether one of the ids is revoked, or the job's task has started and must not start again.
-IS_BARRED = Statement(
+IS_REVOKED_OR_STARTED = Statement(
     sql="""
     SELECT EXISTS (
         SELECT FROM pgbus_celery_ids

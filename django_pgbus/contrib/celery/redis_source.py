@@ -2,7 +2,7 @@
 Read messages from Celery's Redis broker without ever holding their only copy.
 
 kombu pops a message and only then records it as unacknowledged, so a process that is killed in between loses it. Here one
-command moves it to a second list, the *moving list*, where it stays until the other broker has it.
+command moves it to a second list, where it stays until the other broker has it.
 
 This relies on kombu's keys: one list for each queue and priority, a set of bindings for each exchange, and a hash of the
 messages that workers hold. Test: test_moving.py::test_messages_go_there_and_back_unchanged
@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 from kombu.utils import json as typed_json
 
-MOVING_PREFIX: Final = "pgbus.moving."  # the prefix of the moving lists
+MOVING_PREFIX: Final = "pgbus.moving."  # the lists of messages that are being moved
 ABANDONED_SECONDS: Final = 1.0  # A running command removes its message from the moving list much sooner.
 
 

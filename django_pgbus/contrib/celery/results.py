@@ -4,8 +4,8 @@ Read the state, progress and value of Celery tasks, from their jobs and the resu
 Neither is enough alone. The backend says PENDING for a task that runs or ignores its result, and keeps the old state of one
 that runs again. A job knows nothing of `update_state()`, and the later tasks of a chain or chord have no job yet.
 
-A *state* is Celery's (PENDING, SUCCESS...), a *status* is ours (READY, RUNNING, SUCCESSFUL, FAILED), and a *reading* has
-both. A job's row can also have the status REPLACED: its task has called `replace()`, and another task will end its id.
+`state` is Celery's (PENDING, SUCCESS...), and `status` is ours (READY, RUNNING, SUCCESSFUL, FAILED). A job's row can also
+have the status REPLACED: its task has called `replace()`, and another task will end its id.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class Source(NamedTuple):
         """
         Read ids that had no job and no stored state. Those that may still be sent, as part of a canvas, count as READY.
 
-        `AWAITED_IDS` searches the canvases of unfinished jobs for them. A match is remembered for up to SEARCH_SECONDS.
+        The canvases of unfinished jobs are searched for them. A match is remembered for up to SEARCH_SECONDS.
         """
         awaited_ids = set(ids)
         if get_settings().CELERY_APP and self.app == configured_app():  # Another app may have another broker.
@@ -237,7 +237,7 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
         manager = backend.TaskModel.objects
         # A replica could still lack the result of a job that has ended.
         for row in manager.using(manager.connection_for_write().alias).filter(task_id__in=ids):
-            yield row.task_id, row.status, _decoded(row.task_id, backend.decode_content, row, row.result)
+            yield row.task_id, row.status, _decoded_or_none(row.task_id, backend.decode_content, row, row.result)
         return
     if isinstance(backend, BaseKeyValueStoreBackend):
         with suppress(NotImplementedError):
@@ -247,7 +247,7 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
             if hasattr(values, "get"):  # Some backends return a mapping by key, and others a list.
                 values = map(values.get, keys)
             for id, value in zip(ids, values, strict=True):
-                if value and (meta := _decoded(id, backend.decode, value)):
+                if value and (meta := _decoded_or_none(id, backend.decode, value)):
                     yield id, meta["status"], meta["result"]
             return
     for id in ids:
@@ -255,7 +255,7 @@ def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
         yield id, meta["status"], meta.get("result")
 
 
-def _decoded(id: str, decode: Callable[..., Any], *args: Any) -> Any:
+def _decoded_or_none(id: str, decode: Callable[..., Any], *args: Any) -> Any:
     """Return None for a value that this process cannot decode, so that it does not hide the other results."""
     try:
         return decode(*args)

@@ -1,7 +1,7 @@
 """
 Fire Celery's `beat_schedule` as schedules in code, or support a `celery beat` process that does so itself.
 
-An *entry* is one item of `beat_schedule`, and a *slot* one time at which it is due. With `CELERY_BEAT`, the workers fire it.
+An entry is one item of `beat_schedule`. With `CELERY_BEAT`, the workers fire it.
 """
 
 from __future__ import annotations

@@ -1,11 +1,10 @@
 """
 Describe the job for a Celery task message, and have it stored.
 
-The job's `task` is the Celery name. Its payload has the real arguments, and the *envelope*: a member "celery" with the
-headers, the properties and `embed`, the tasks that follow in its *canvas* (a chain, group or chord). A body that is not JSON
-stays opaque until a worker decodes it. The job requires the feature "celery", so a worker without this app parks it.
+The job's `task` is the Celery name, and `payloads.py` describes its payload. The job requires the feature "celery", so a
+worker without this app parks it.
 
-A *converted* task has moved to `@task`, but is still sent through Celery. Its job gets the rules of that `native` task.
+A task that has moved to `@task` may still be sent through Celery. Its job gets the rules of that native task.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ from django_pgbus.tasks import create, default_keys, late_binding, middleware, r
 from django_pgbus.tasks.policy import checked_queue, sensitive_of
 from django_pgbus.tasks.task import PgbusTask
 
-REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
+REQUIRES_CELERY: Final = Constraints(requires=frozenset({FEATURE}))
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
 _default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
 # The id of the message that is being sent, and those of its canvas. A pickled body does not reveal them later.
@@ -74,9 +73,9 @@ def _constraints(name: str) -> Constraints:
     app = (path := get_settings().CELERY_APP) and _find_app(path)
     task = app.tasks.get(name) if app and app.finalized else None
     if task is None:
-        return REQUIRED.requiring(UNBOUND_RULES)
+        return REQUIRES_CELERY.requiring(UNBOUND_RULES)
     rate = rate_of(task)
-    return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
+    return replace(REQUIRES_CELERY, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRES_CELERY
 
 
 def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Caller) -> None:
@@ -113,10 +112,10 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
-        # `_constraints()` does not find a converted task in the Celery app, so it has set UNBOUND_RULES, which asks the
-        # worker to work out the job's rules. This process has the native task, so it can do that now.
+        # A converted task is not in the Celery app, so its rules were left to the worker. This process has the native
+        # task, so it can bind them now.
         if native and rules.has_constraints(native) and UNBOUND_RULES in job.constraints.requires:
-            # Looking up the task's default key may run SQL. `connecting.call()` makes that safe even in an event loop.
+            # Looking up the task's default key may run SQL, and the caller may be in an event loop.
             connecting.call(default_keys.prepare, native)
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
@@ -181,7 +180,7 @@ def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Co
         or headers.get("replaced_task_nesting")
     )
     bind = late_binding.link_constraints if in_canvas else rules.bind
-    return replace(bind(native, *decode(job.payload)), requires=REQUIRED.requires)
+    return replace(bind(native, *decode(job.payload)), requires=REQUIRES_CELERY.requires)
 
 
 def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
@@ -196,17 +195,17 @@ def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
     elif in_transaction and not at_once:
         outcome = store(job, task_id)
     else:
-        outcome = storing.commit(job, task_id, sender.pauses(), leaves_transaction=in_transaction)
+        outcome = storing.commit(job, task_id, sender.retry_pauses(), leaves_transaction=in_transaction)
 
-    # An outcome other than `Enqueued` means that a rule has refused the job. The exception is a member of a batch that
-    # was itself refused: the batch drops it and sets `job.result`, and nothing more is reported.
+    # A rule has refused the job. If the job's batch was itself refused, the batch has dropped the job and set `job.result`,
+    # and nothing more is reported.
     if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:
-        connecting.call(_refuse, job, task_id, outcome, sender.app.backend, outside_transaction=at_once)
+        connecting.call(_raise_or_mark_revoked, job, task_id, outcome, sender.app.backend, outside_transaction=at_once)
     elif in_transaction and not at_once:
         waiting.remember(task_id, job.task)  # Until the commit, `get()` on its result raises instead of hanging.
 
 
-def _refuse(job: NewJob, task_id: str, outcome: Any, backend: Any) -> None:
+def _raise_or_mark_revoked(job: NewJob, task_id: str, outcome: Any, backend: Any) -> None:
     """Raise the error of the converted task's rule that has refused a job, or mark the dropped id as revoked."""
     if outcome.raises:
         raise outcome.error(job.task)

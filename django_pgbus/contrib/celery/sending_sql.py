@@ -1,15 +1,15 @@
 """
 The SQL that stores a Celery message, and registers its job under its Celery id in `pgbus_celery_ids`.
 
-`check_at` is when the sweep checks whether the row is still needed. A *mark* is a random fraction of a second, by which a
-sender recognizes its own row if the reply to its statement was lost. A *canvas* is a chain, group or chord.
+`check_at` is when the sweep checks whether the row is still needed. A canvas is a chain, group or chord.
 """
 
 from django_pgbus.postgres.statement import Statement
 from django_pgbus.queues.insert_sql import send_later_with_new_id, send_with_new_id
 
 # Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row. The sweep
-# needs no fractions of a second, so those of `check_at` carry the mark that FIND_SENT looks for.
+# needs no fractions of a second, so those of `check_at` carry `mark`: a random value by which a sender recognizes its own
+# row if the reply to its statement was lost.
 REGISTER = Statement(
     sql="""
     INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)

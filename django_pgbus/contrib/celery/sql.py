@@ -1,15 +1,12 @@
 """
 The SQL that runs, ends and finds Celery jobs.
 
-A row of `pgbus_celery_ids` ties a Celery id (`task_id`) to a job. A row with `job_id = 0` says that the id is *revoked*.
-`started` is the *start mark*, which keeps a task without `acks_late` from starting twice:
+A row of `pgbus_celery_ids` ties a Celery id (`task_id`) to a job. A row with `job_id = 0` says that the id is revoked.
+`started` is the start mark, which keeps a task without `acks_late` from starting twice:
 
     NULL or 0   any delivery may start the task
     n > 0       delivery n has started it, and its end is not stored, so no delivery may
     -n          only deliveries after n may, for example because delivery n has ended
-
-A *backup* is a delayed job that repeats the call of an errback (a task that handles a failure) if its worker is killed.
-A `report_ends` job tells Celery about a job that has ended without Celery's knowledge.
 """
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
@@ -175,7 +172,6 @@ CLAIM_AND_START = Statement(
 
 # Finds the jobs that a CLAIM_AND_START whose reply was lost may have marked, given its parameters. A claim takes the first
 # jobs of each level, so only the front is searched.
-# `levels_of()` has a row for each level that the process pool claims from.
 MAYBE_STARTED = Statement(
     sql=f"""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -228,7 +224,8 @@ PREVENT_START = Statement(
     locks=("celery_ids",),
 )
 
-# A worker repeats this while an errback runs, so that the backup becomes due only if the worker is gone.
+# A backup is a delayed job that repeats the call of an errback. A worker postpones it while the errback runs, so that it
+# becomes due only if the worker is gone.
 POSTPONE_BACKUPS = Statement(
     sql="""
     UPDATE pgbus_delayed

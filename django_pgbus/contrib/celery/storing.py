@@ -1,12 +1,12 @@
 """
 Store a job under its Celery id exactly once, even if the connection is lost on the way.
 
-A row of `pgbus_celery_ids` ties the Celery id to the job, and one more ties each chain, group or chord (*canvas*) that the
-job is part of. After a lost reply, the sender must find out whether its job exists. For a plain job, one statement inserts
-both, and the row gets a random *mark* to look for. Any other job gets its id first, and is looked up by that.
+A row of `pgbus_celery_ids` ties the Celery id to the job, and one more ties each chain, group or chord that the job is part
+of. After a lost reply, the sender must find out whether its job exists. For a plain job, which has neither a batch nor a
+rule, one statement inserts both, and the row gets a random mark to look for. Any other job gets its id first, and is looked
+up by that.
 
-The mark has no column of its own. It is stored as the fraction of a second in the row's timestamp `check_at`, so it is a
-`timedelta`. A job is *plain* if it has neither a batch nor a rule, such as a concurrency limit.
+The mark is a `timedelta`, because it is stored as the fraction of a second in the row's `check_at`.
 """
 
 from __future__ import annotations
