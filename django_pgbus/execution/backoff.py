@@ -4,7 +4,7 @@ Compute how long a job waits before it is retried. Tasks, handlers and workflow 
 After a failure, the wait comes from the `backoff` function that the task or handler declares, or else from the `BACKOFF_*`
 settings. A job that raises `TryLater`, to say that a service is down, uses no attempt and has a shorter series of waits.
 
-*Jitter* varies a wait at random, so that jobs that have failed together do not all return together.
+Jitter keeps jobs that have failed together from all returning together.
 """
 
 from __future__ import annotations
@@ -54,7 +54,6 @@ def delay(
         return None if returned is None else _validated_seconds(returned)
     except BaseException as error:
         # The function has raised, called sys.exit() or returned an invalid value. A bug in it must not lose the job.
-        # The signal's receiver logs the error, with the job's secrets masked.
         signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
         return default_delay(failures)
 

@@ -1,7 +1,7 @@
 """
-Define `JobRun`, and explain where the state of a run is kept.
+Define `JobRun`, one of the four objects that hold the state of a run.
 
-Four objects each hold a part of it. They are apart because they live for different times, and different code shares them.
+They are apart because they live for different times, and different code shares them.
 
     Object      Holds                               Lives                             Shared with
     Delivery    the job's row, its lease, and the   from the claim until the outcome  every thread of the worker,
@@ -13,107 +13,8 @@ Four objects each hold a part of it. They are apart because they live for differ
     Scope       the threads, programs and SQL       from its first use until the      the job's threads, and any
                 statements that the job started     job's pool has cleaned up         thread that stops the job
 
-Only the `Delivery` crosses to a child of the process pool, as a copy. `queues/run_state.py` says how its fields are kept in
-step, and where new state goes. In the tables below, a file without a folder is in `execution/`.
-
-Delivery (`queues/message.py`)
-------------------------------
-
-Its fields are public, so they keep their names and their order. By subject, they are:
-
-The job's row: `id`, `position`, `level`, `task`, `backend`, `payload`, `errors`, `attempts`, `enqueued_at`, `ready_at`,
-`constraints` and `batch`, and for an event also `event`, `topic` and `server`. The claim fills them in.
-
-The claim: `delivery` (its number), `claimed_at`, `lease`, `confirmed_at` and `claim_sent_at`. The heartbeat changes the
-last two.
-
-    Field              Means                            Set by                        Read by
-
-    Before the start
-    not_picked_up      acquiring a slot or key raised   worker/claiming/intake.py     `Executor.prepare()`
-    too_late           it cannot start by its deadline  limits/                       `outcomes.seconds_left()`
-    rate_token         the token claimed with the job   limits/rate/pacing.py         limits/rate/starts.py
-    start              the gate that spends that token  limits/rate/starts.py         the pool, the executor
-
-    How far the run is
-    started            a crash counts as an attempt     `Executor.prepare()`, the     the heartbeat, the reports
-                                                        process pool, and for a       to the supervisor
-                                                        suspect the claim
-    started_at         when the run started             `prepare()`, the process pool timeouts.py, sampling.py
-    thread             it is inside its sync function   the executor                  `TimeoutWatch.force()`
-    ended              its row may be gone on purpose   the pool, and whoever moves   the heartbeat, the executor,
-                                                        the row during the claim      concluding.py
-
-    Reasons to stop (`aborting.stop_of()` ranks `superseded`, `discard` and `hand_back`)
-    superseded         its lease is lost or overdue     the heartbeat, a newer claim, aborting.py
-                                                        contrib/celery/
-    discard            it has a cancel request          whoever first reads that      `is_cancelled()`, the executor,
-                                                        request in the database       concluding.py, workflows/
-    interrupt          that request has `force=True`    worker/claiming/              the executor, the process pool
-    cancel_seen        its code was told of the request `is_cancelled()`, a workflow  the executor, deciding.py,
-                                                        step, a forced interrupt      workflows/
-    draining           the process has begun to stop    the shutdown                  workflows/, the process pool
-    hand_back          the shutdown waits no longer     the shutdown                  `Delivery.stop`, workflows/
-    at_most_once       it must not be repeated          contrib/celery/, the process  aborting.py, the heartbeat,
-                                                        pool                          the shutdown
-
-    Workflows and chains
-    workflow           its `WorkflowRun`                workflows/                    awaiting.py, deciding.py
-    halt               the exception that ends the run  workflows/run.py              the executor, deciding.py
-    has_compensations  it has called `on_cancel()`      workflows/                    jobs/end.py
-    next_link          the job to enqueue after it      a chain, `restart()`          jobs/end.py, concluding.py
-
-    Other features
-    waits_after_work   its snooze counts as a success   `JobRun.note_work_done()`     breakers/hooks.py
-    reported           Celery has recorded its end      contrib/celery/               contrib/celery/
-    reports_success    Celery must hear of its success  contrib/celery/               jobs/end.py, the completer
-    progress           its last `report_progress()`     progress/reporting.py         the same, the completer
-    info               its `JobInfo`                    wrapping.py                   middleware, `current_job()`
-    states             each module's own `RunState`     that module                   that module
-
-Invocation (`runnable.py`)
---------------------------
-
-An `Invocation` can exist without a `JobRun`: `concluding.rebuild_invocation()` builds one to report a run that has crashed
-or is over. `runnable`, `args`, `kwargs`, `worker` and `result_or_event` are the function and its input. `began` is the time
-from which the run time is measured. Each step that must not count, such as an import, moves it forward.
-
-    Field              Means                            Set by                        Read by
-    started            errors are the function's own    the executor                  deciding.py, endings.py
-    layers             the middleware of a sync job     `wrapping.attach()`           the executor, wrapping.py
-    seconds_entering_middleware                         wrapping.py                   the executor
-    is_entering        entering it has not succeeded    wrapping.py                   wrapping.py
-    observers          middleware with `on_outcome()`   `wrapping.attach()`; emptied  the executor, concluding.py
-                       that has yet to be told          once told, or if not to be
-    value, error       what to tell the observers       `encode()`, whoever fails it  wrapping.py
-    send_ending        the report of the outcome        whoever chooses the outcome   `concluding.conclude()`
-    send_timeout       the report of a timeout          whoever notices the timeout   `concluding.conclude()`
-    fate               whether the outcome is stored    concluding.py                 concluding.py
-    is_logged          the run has logged its failure   contrib/celery/               endings.py
-    is_expected        the failure is routine           contrib/celery/               deciding.py
-    ends_lost_attempt  it only fails a crashed attempt  contrib/celery/               outcomes.py
-
-JobRun (below)
---------------
-
-- `encode()` and `archive()` set `JobRun.result_is_unstorable`, and `deciding.py` reads it.
-- `deciding.py` both sets and reads `JobRun.requested_retry` and `JobRun.uncounted_retry`.
-- `JobRun.outcome` is set as soon as the outcome is chosen, and is read if the worker's own code fails after that.
-
-Scope (`scope.py`)
-------------------
-
-Code finds the scope through its thread or its context, because the patches in `isolation/` that fill it are not passed a
-job. An async job gets a scope when it starts. A sync job gets one only when it first needs one, and a stream handler has
-one without having a `Delivery`.
-
-    Field              Means                            Set by                        Read by
-    stoppable          its coroutine is being awaited   `scope.stoppable()`           worker/pools/coroutines.py
-    stopped            what it started was told to end  `Scope.stop()`                isolation/, workflows/
-    timed_out          its coroutine has timed out      `Scope.time_out()`            isolation/interception.py
-    has_failed         its coroutine has raised         `Scope.note_failure()`        isolation/interception.py
-    finished           it was stopped, and has returned `Scope.finish()`              isolation/interception.py
-    closed             it belongs to no running job     `helper_threads.release()`    isolation/, scope.py
+Only the `Delivery` crosses to a child of the process pool, as a copy. Its fields are public, so they keep their names and
+their order. `queues/run_state.py` says how they are kept in step, and where new state goes.
 """
 
 from __future__ import annotations
@@ -167,9 +68,9 @@ class JobRun:
     invocation: Invocation
     # A job with an unstorable result is not retried, because that would repeat its effects.
     result_is_unstorable: bool = False
-    # Celery's `retry()` asks for this. It overrules the task's retry rules.
+    # A retry that the task itself has asked for. It overrules the task's retry rules.
     requested_retry: outcomes.RetryAs | None = None
-    # The retry that a feature, such as an open circuit breaker, has already granted when a workflow's step failed.
+    # The retry that a feature has already granted when a workflow's step failed.
     uncounted_retry: UncountedRetry | None = None
     # Once chosen, it stands even if the worker's own code fails afterwards.
     outcome: Outcome | None = None
@@ -216,7 +117,7 @@ class JobRun:
         return options_in(self.delivery.payload).max_attempts or get_settings().MAX_ATTEMPTS
 
     @property
-    def is_link(self) -> bool:
+    def is_in_chain(self) -> bool:
         """Return whether the job belongs to a chain. A handler's job, which has a topic, never does."""
         return self.delivery.topic is None and has_chain(self.delivery.payload)
 
@@ -230,13 +131,13 @@ class JobRun:
         if self.invocation.observers:
             self.invocation.value = value
 
-        # A circuit breaker counts the function's return as a success, even if the value turns out to be unstorable.
+        # Features count the function's return as a success, even if the value turns out to be unstorable.
         if self.delivery.constraints and parse_or_empty(self.delivery.constraints).rules:
             hooks.on_returned(self.delivery)
 
         try:
             text = "null" if value is None else self.runnable.encoded(value)
-            if self.is_link:  # The hook builds the chain's next job, which gets this result as an argument.
+            if self.is_in_chain:  # The hook builds the chain's next job, which gets this result as an argument.
                 hooks.on_link_returned(self.delivery, text)
             return text
         except BaseException as error:
@@ -250,8 +151,8 @@ class JobRun:
         """
         Tell the features that the job has done its work for now, and has snoozed or suspended itself.
 
-        A circuit breaker counts that as a success, because the job has reached its service. Other snoozes, such as an
-        uncounted retry, prove nothing of the kind. A job without constraints has no breaker.
+        They count that as a success, because the job has reached its service. Other snoozes, such as an uncounted retry,
+        prove nothing of the kind.
         """
         if self.delivery.constraints is not None:
             self.delivery.waits_after_work = True

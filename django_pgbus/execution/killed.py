@@ -4,9 +4,6 @@ End a run on behalf of a worker process that was killed at the job's hard time l
 A thread cannot be killed, so a job that ignores its timeout ends its whole process. Normally the process gives its other
 jobs the grace period and then exits by itself (`worker/draining.py`). The supervisor kills one that cannot
 (`worker/supervisor/hard_timeouts.py`). In both cases the supervisor then calls `fail_timed_out()`.
-
-An `Invocation` holds a run's function and arguments. Its `defer_...()` methods queue the signals that tell how the run has
-ended, and `concluding.conclude_stored()` sends them.
 """
 
 from __future__ import annotations
@@ -37,10 +34,11 @@ def fail_timed_out(
     """
     Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
 
-    The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
-    attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
-    discarded the job. If `claimed_at` is None, any claim with this delivery number matches. `max_attempts` is the task's
-    limit, which the job's own options override. `id` and `delivery` are the job's id and the number of its claim.
+    The job is rescheduled, or dead-lettered if it has no attempts left. Return that outcome, or None if the job has been
+    requeued, claimed again or cancelled.
+
+    `delivery` is the number of the job's claim. If `claimed_at` is None, any claim with this number matches. `max_attempts`
+    is the task's limit, which the job's own options override.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """

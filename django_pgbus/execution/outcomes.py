@@ -1,22 +1,11 @@
 """
 The outcomes that a run can have, and the functions that build them.
 
-An *outcome* is a value that says how a run has ended. The executor and `deciding.py` build it, and the completer stores it
-later. `jobs/outcomes.py` defines the four that are stored:
+`jobs/outcomes.py` defines the outcomes that the completer stores. This module adds `Committed`, `Superseded` and
+`Requeued`, and the exceptions by which a run asks for a certain outcome.
 
-    Success         The function has returned.
-    Rescheduled     The job runs again later. The reason "retry" uses an attempt, and "snoozed" does not.
-    DeadLettered    The job has failed for good. With the reason EXPIRED or EXPECTED, it is archived instead.
-    Cancelled       The job was cancelled.
-
-This module adds `Committed`, `Superseded` and `Requeued`, and the exceptions by which a run asks for a certain outcome.
-
-The *invocation* holds the run's function and arguments, and the time at which it `began`. To *prepare a report* is to leave
-a function of `endings.py` there, with `defer_ending()`. That function sends the signals, with `sender` as their sender, and
-`concluding.py` calls it once it knows that the outcome will be stored.
-
-In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end. On a `Delivery`,
-`discard` says that the job has a cancel request. An *entry* is one error in the job's stored history.
+In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end. An `entry` is one
+error in the job's stored history.
 """
 
 from __future__ import annotations
@@ -87,8 +76,8 @@ class RetryAs(BaseException):
     """
     Fails the attempt with `error`, and retries the job after `delay` seconds whatever its policy says.
 
-    This is raised when a Celery task retries itself, which it may do with other arguments or in another queue. The job takes
-    the payload, queue and priority of `replacement` in the transaction that stores the failure.
+    A task that retries itself may do so with other arguments or in another queue. The job takes the payload, queue and
+    priority of `replacement` in the transaction that stores the failure.
     """
 
     def __init__(self, error: BaseException, replacement: NewJob, delay: float) -> None:
@@ -103,7 +92,6 @@ def is_failure(outcome: Outcome) -> bool:
     if isinstance(outcome, DeadLettered):
         if outcome.not_run:  # A job that has expired before its run, for example, has used no attempt.
             return False
-        # The reason EXPECTED marks an error that a Celery task lists in `throws`, as routine.
         return outcome.reason != EXPECTED
 
     # The other reason, "snoozed", uses no attempt.
@@ -120,7 +108,7 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     return None
 
 
-def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Requeued | None:
+def outcome_if_stopped(invocation: Invocation) -> Superseded | Cancelled | Requeued | None:
     """Return an outcome if a lost lease, a cancel request or a shutdown stopped the run, otherwise None."""
     stop = aborting.stop_of(invocation.delivery)
     if stop is None:
@@ -131,11 +119,7 @@ def outcome_if_cancelled(invocation: Invocation) -> Superseded | Cancelled | Req
 
 
 class ErrorDetails(RunState):
-    """
-    The JSON members that features add to the entry of a failed run.
-
-    A circuit breaker stores its count of the job's failures this way, and reads it back from the job's errors later.
-    """
+    """The JSON members that features add to the entry of a failed run, to read them back from the job's errors later."""
 
     members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
 
@@ -163,7 +147,7 @@ def outcome_of_failure(
     """
     Return a retry after `delay` seconds, or a dead letter if `delay` is None.
 
-    If a Celery task has retried itself, pass its request as `retry`, because that may change the job's arguments or queue.
+    If the task has retried itself, pass its request as `retry`, because that may change the job's arguments or queue.
 
     An uncounted retry is stored with the reason "snoozed", so that it uses no attempt. Pass `is_excused` with it, or traces
     would show a snooze instead of a failure.
@@ -182,8 +166,8 @@ def outcome_of_failure(
             is_excused=is_excused,
         )
 
-    # Say a Celery task's worker died in attempt 1, and the task must not run again. This claim was counted as
-    # attempt 2 but has run nothing, so the error belongs to attempt 1, and `not_run` undoes the count.
+    # Say the worker died in attempt 1, and the task must not run again. This claim was counted as attempt 2 but has run
+    # nothing, so the error belongs to attempt 1, and `not_run` undoes the count.
     if invocation.ends_lost_attempt:
         entry = entry | {"attempt": delivery.attempts - 1}
     return DeadLettered(
@@ -210,7 +194,7 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
         case DeadLettered():
             trace.outcome = "dead"
         case Rescheduled():
-            # An uncounted retry that a circuit breaker has granted is stored as a snooze, but is traced as a failure.
+            # An excused failure is stored as a snooze, but is traced as a failure.
             trace.outcome = "snoozed" if outcome.is_snooze else "failed"
 
     # Take the error from its stored form, in which the job's secrets are masked.
@@ -295,7 +279,7 @@ class WorkerStopping(Suspension):
 
 
 class UncountedStepRetry(Suspension):
-    """A step has raised `error`, and a feature, such as a circuit breaker, lets it run again without using an attempt."""
+    """A step has raised `error`, and a feature lets it run again without using an attempt."""
 
     def __init__(self, error: BaseException, uncounted_retry: UncountedRetry) -> None:
         super().__init__("The step runs again later.")

@@ -1,12 +1,12 @@
 """
-Find and terminate the subprocesses (*programs*) that a job started, including their descendants.
+Find and terminate the subprocesses ("programs") that a job started, including their descendants.
 
-When a job is stopped, its `Scope` calls `end()` in a background thread. A job's processes are found in three ways:
+They are found in three ways:
 
 - By pid. The scope records what `subprocess` and `multiprocessing` start, and `started_by_thread()` finds the rest.
 - As the descendants of those processes, in the system's process table.
-- By their *mark*, the value of `MARKER_VARIABLE` in the environment, which descendants inherit. Say a job runs
-  `sh -c "convert ... &"`. Once the shell has exited, only the mark ties `convert` to the job.
+- By a mark in the environment, `MARKER_VARIABLE`, which descendants inherit. Say a job runs `sh -c "convert ... &"`.
+  Once the shell has exited, only the mark ties `convert` to the job.
 
 All of this reads Linux's /proc. Other systems have only the recorded pids and their descendants, which `ps` lists.
 """
@@ -45,12 +45,7 @@ _PS_ZOMBIE_STATE: Final = "Z"
 
 
 class Programs(RunState):
-    """
-    Whether a run has started a program.
-
-    The signal that stops a worker may also reach the job's programs, and so make the job fail. `stop_signal.py` therefore
-    normally requeues such a job if it fails after that signal, instead of counting an attempt.
-    """
+    """Whether a run has started a program, which the signal that stops a worker may also reach; see `stop_signal.py`."""
 
     were_started: bool = field(default=False, metadata=LOCAL)
 

@@ -1,11 +1,11 @@
 """
-Recognize a job that has failed because the signal that stops the worker also reached the job's programs.
+Recognize a job that has failed because the signal that stops the worker also reached the job's programs (subprocesses).
 
 Heroku and systemd signal every process. Programs report that in many ways, so any failure of a job that has started one
 is blamed on the stop. The job is requeued, and a failure of its own repeats on the next worker.
 
-A *program* is a subprocess that a job has started. It may get the signal before this process does, and Python runs signal
-handlers only in the main thread. The job's thread therefore waits a little before it decides that no signal has come.
+A program may get the signal before this process does, and Python runs signal handlers only in the main thread. The job's
+thread therefore waits a little before it decides that no signal has come.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ class StopSignal:
 class Grace(RunState):
     """How long a stopping process waits for a run."""
 
-    # True while a job runs that may outlast the default grace period, as a Celery task may. The process then waits for the
-    # job's end, unless the operator has given a grace period explicitly.
+    # True while a job runs that may outlast the default grace period. The process then waits for the job's end, unless the
+    # operator has given a grace period explicitly.
     is_extended: bool = field(default=False, metadata=FLAG_TO_WORKER)
 
 
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     """Return whether a stop signal explains `error`, so that the job is to be requeued without using an attempt."""
-    if not UncountedRetries.of(delivery).are_allowed:  # A Celery task has started, so Celery decides about its retries.
+    if not UncountedRetries.of(delivery).are_allowed:
         return False
     if isinstance(error, GiveUp | TaskTimeout):  # These have a known cause.
         return False

@@ -3,19 +3,11 @@ Tell each thread which job it works for, so that `is_cancelled()` and `report_pr
 
 A thread works for the job that started it. A pool's threads work for no job, except during a call or callback that a
 job has submitted. A daemon thread may go on to serve other jobs, so it leaves its job once that has ended and another
-job runs. Python passes no context variables to threads or pools, so `patches.py` replaces methods such as `Thread.start()`
-and `ThreadPoolExecutor.submit()` with the wrappers at the end of this module. Each wrapper notes the calling job, and
-makes the other thread run its function through `_run_for()`.
+job runs.
 
-In a worker, the same wrappers add threads to the run's `Scope`, which leaves out daemon threads and closes with the job.
-A child of the process pool has only one job, and installs only the wrappers that record a `PoolCall`.
-
-    origin      the job that has handed work to a thread
-    program     a subprocess that a job has started
-    original    the method of the standard library that a wrapper replaces
-    pool call   a call that a job has submitted to a `ThreadPoolExecutor`. A workflow stores the error of a step in such a
-                call only if its code may have seen that error (`workflows/failures.py`), so this module records who
-                reads each call's future. The pool call None stands for code outside any, such as the job's own thread.
+Python passes no context variables to threads or pools, so `patches.py` replaces methods such as `Thread.start()` with the
+wrappers at the end of this module. In a worker, they also add threads to the run's `Scope`. A child of the process pool has
+only one job, and installs only the wrappers that record a `PoolCall`.
 """
 
 from __future__ import annotations
@@ -45,6 +37,8 @@ _OWN_THREADS_OF_CHILD: Final = 2
 
 
 class _Origin(NamedTuple):
+    """The job that has handed work to a thread."""
+
     job: Delivery
     comes_from_daemon_thread: bool = False
 
@@ -65,14 +59,19 @@ class _ThisThread(threading.local):
 
 
 class PoolCall:
-    """Workflows need to know who has read the exception of a pool call."""
+    """
+    A call that a job has submitted to a `ThreadPoolExecutor`.
+
+    A workflow stores the error of a step in such a call only if its code may have seen that error, so this records who has
+    read the call's future. Where a `PoolCall` is expected, None stands for code outside any, such as the job's own thread.
+    """
 
     def __init__(self) -> None:
         self.parent = current_pool_call()  # None unless another pool call has submitted this one
         self._submitted_at = time.monotonic()
         self._held_while_running = threading.Lock()
         self.has_raised = False
-        self.first_read_at_by_reader: dict[PoolCall | None, float] = {}  # None stands for code outside a pool call.
+        self.first_read_at_by_reader: dict[PoolCall | None, float] = {}
 
     def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Make the call in the executor's thread, and record whether it raises."""
@@ -136,9 +135,8 @@ _threads_and_futures: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}
 # This is only kept if `DISABLED_PATCHES` turns off the patch of `Thread.start()`.
 # `has_threads()` then assumes that the job may have started a newer thread, unless it is the worker's or an executor's.
 _threads_before_job: Final[dict[Delivery, set[threading.Thread]]] = {}
-# The failed pool calls whose errors a job has read with `Future.result()` or `exception()`, until its workflow takes them
-# with `take_read_errors()`. The inner key is the *parent*: the pool call that has submitted the failed one. One call per
-# parent is enough, because code that catches one error also moves past those of the parent's other calls.
+# The failed pool calls whose errors a job has read from their futures, by the pool call that has submitted them. One call
+# per parent is enough, because code that catches one error also moves past those of the parent's other calls.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 
 # `calling_job()` reads this to tell whether a daemon thread may have moved on to another job. Unlike the `Delivery`, its
@@ -163,7 +161,6 @@ def job_began(job: Delivery) -> None:
     """
     _running_jobs[job] = Runner(threading.get_ident())
 
-    # Without the patch of `Thread.start()`, `has_threads()` has to guess from the threads that appear during the job.
     if "threads" in get_settings().DISABLED_PATCHES:
         _threads_before_job.setdefault(job, set(threading.enumerate()))
 
@@ -207,7 +204,7 @@ def take_read_errors(job: Delivery) -> list[PoolCall]:
 
 def has_threads(job: Delivery) -> bool:
     """Return whether a thread that `job` has started, or a call that it has submitted to an executor, is unfinished."""
-    if job is scope.OnlyJob.running:
+    if job is scope.JobOfChild.running:
         # This is a child of the process pool. It tracks no threads, because all but its own must be the job's.
         return threading.active_count() > _OWN_THREADS_OF_CHILD
 
@@ -275,8 +272,7 @@ def running_task_or_handler() -> Delivery | None:
 
     Unlike `calling_job()`, this also finds the job of an event handler.
     """
-    # `OnlyJob` is set only in a child of the process pool, where every thread works for that job.
-    job = scope.OnlyJob.task_or_handler or calling_job() or handler_job.get()
+    job = scope.JobOfChild.task_or_handler or calling_job() or handler_job.get()
     if job is None:
         # A thread that a handler has started does not inherit `handler_job`, but it shares the handler's scope.
         run_scope = scope.of_async_job.get() or scope.thread_state.scope
@@ -502,11 +498,9 @@ def submit(
     # partial() would refuse what is not callable here. Pass that on, so that the future gets the TypeError as usual.
     function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]
     if run_scope is not None and prepare_pool_call is not None:
-        # A worker sets this hook. It gives the call the job's scope and reserved connections, and drops the call if the job
-        # is stopped while the call is queued.
         function = prepare_pool_call(run_scope, executor, function)
     if origin is not None:
-        function = partial(pool_call.run, function)  # records whether the call raises, which a workflow may ask
+        function = partial(pool_call.run, function)
     function = partial(_run_for, origin, function)  # With no origin, this hides any job in the thread's own context.
 
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.

@@ -1,18 +1,12 @@
 """
 Run a job inside its middleware; see `tasks/middleware.py`.
 
-When a job is enqueued, each middleware may capture a *context*, such as the active language, which is stored with the job.
-In the worker, the middleware's `wrap()` or `awrap()` returns a context manager that restores it. A *layer* is a middleware
-together with its stored context, and an *observer* is a layer whose middleware defines `on_outcome()`.
+At the enqueue, each middleware may capture a context, such as the active language, which its `wrap()` or `awrap()` restores
+in the worker. Middleware may replace a job's exception by raising another, but cannot suppress it: the job would then
+succeed without a result.
 
-The *invocation* holds one run's arguments, and its `runnable` is the task or handler.
-
-A sync job is wrapped by `run_inside()`, outside the transaction of a transactional task. An async job has no transaction, so
-its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
-another, but cannot suppress it: the job would then succeed without a result.
-
-Whether a failed job is retried is decided after the middleware has exited. So `context_of()` enters it again, for the
-backoff function and for the *report*, which is the sending of the signals about the run's ending.
+Whether a failed job is retried is decided after the middleware has exited. So it is entered again, for the backoff function
+and for the signals about the run's ending.
 """
 
 from __future__ import annotations
@@ -97,31 +91,27 @@ def applies_to(delivery: Delivery) -> bool:
 
 
 @contextmanager
-def context_of(invocation: Invocation) -> Iterator[None]:
+def context_suppressing_errors(invocation: Invocation) -> Iterator[None]:
     """
-    Run a backoff function or a report in the job's context. `acontext_of()` is the twin for the event loop.
+    Run a backoff function or a report in the job's context.
 
     The run has ended by then, so nothing is raised from here: errors of the middleware and of the block are only logged.
     """
-    with _logging_errors(invocation), ExitStack() as exits:
+    with _log_and_suppress_errors(invocation), ExitStack() as exits:
         # The inner handler lets the block run even if a middleware cannot be entered.
-        with _logging_errors(invocation):
+        with _log_and_suppress_errors(invocation):
             for middleware, context in _layers_to_enter_again(invocation):
                 exits.enter_context(middleware.wrap(context, job_of(invocation)))
         yield
 
 
 @asynccontextmanager
-async def acontext_of(invocation: Invocation) -> AsyncIterator[None]:
-    """
-    Run the report of an async job's success in the job's context, and only log the errors of the middleware and the block.
-
-    This is the twin of `context_of()`. It calls `awrap()` instead of `wrap()`, because it runs in the event loop.
-    """
-    with _logging_errors(invocation):
+async def acontext_suppressing_errors(invocation: Invocation) -> AsyncIterator[None]:
+    """Do the same as `context_suppressing_errors()` in the event loop, with `awrap()` instead of `wrap()`."""
+    with _log_and_suppress_errors(invocation):
         async with AsyncExitStack() as exits:
             # The inner handler lets the block run even if a middleware cannot be entered.
-            with _logging_errors(invocation):
+            with _log_and_suppress_errors(invocation):
                 for middleware, context in _layers_to_enter_again(invocation):
                     await exits.enter_async_context(middleware.awrap(context, job_of(invocation)))
             yield
@@ -129,9 +119,7 @@ async def acontext_of(invocation: Invocation) -> AsyncIterator[None]:
 
 def _layers_to_enter_again(invocation: Invocation) -> Layers:
     """Return the middleware that has captured a context. The rest, such as a timer, is entered only once for a run."""
-    # The run sets this flag before it enters the middleware, and clears it afterwards. So it is still set if a middleware
-    # has raised or hung then, which it would probably do again.
-    if invocation.is_entering:
+    if invocation.is_entering_middleware:  # A middleware has raised or hung on entry, and would probably do so again.
         return ()
     if not applies_to(invocation.delivery):
         return ()
@@ -145,7 +133,7 @@ def _layers_to_enter_again(invocation: Invocation) -> Layers:
 
 
 @contextmanager
-def _logging_errors(invocation: Invocation) -> Iterator[None]:
+def _log_and_suppress_errors(invocation: Invocation) -> Iterator[None]:
     """After a run has ended, middleware cannot change its outcome."""
     try:
         yield
@@ -163,7 +151,7 @@ def send_outcome(invocation: Invocation, outcome: Outcome) -> None:
     observers = invocation.observers
     invocation.observers = ()  # A second report of the same run must not tell them again.
     for middleware, context in reversed(observers):
-        with _logging_errors(invocation):
+        with _log_and_suppress_errors(invocation):
             middleware.on_outcome(context, job_of(invocation), job_outcome)
 
 
@@ -193,7 +181,6 @@ def run_inside(
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
     The thread that enforces the time limits of `watch` sleeps until the next one, so each new limit needs `wake_watch()`.
-    `_wrapped_async()` is the twin for async jobs.
     """
     runnable = invocation.runnable
     assert runnable is not None
@@ -213,7 +200,7 @@ def run_inside(
             finally:
                 # Interrupting a middleware's exit could leave the job's context behind in this thread. So the exit is
                 # subject only to the later hard limit, at which the process is ended.
-                hard_limit.enter_context(watch.awaiting(invocation.delivery, timeout, wake_watch))
+                hard_limit.enter_context(watch.under_hard_limit(invocation.delivery, timeout, wake_watch))
     except BaseException as error:
         # Say a transactional job has committed its work and its success, and a middleware then raises on exit. The job
         # cannot fail any more, so the error is only logged.
@@ -250,13 +237,12 @@ def _enter_within_timeout(
 def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None:
     job = job_of(invocation)
 
-    # The worker relies on the commits of a transactional job or a Celery task. Inside a middleware's transaction, their
+    # The worker relies on the commits of some jobs, such as transactional ones. Inside a middleware's transaction, their
     # writes could still be rolled back. So count the open atomic() blocks, to notice a middleware that adds one.
     must_commit_itself = runnable.policy.transactional or runnable.needs_autocommit
     atomic_blocks_before = depth(connections[database()]) if must_commit_itself else None
 
-    # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
-    invocation.is_entering = True
+    invocation.is_entering_middleware = True
     for middleware, context in invocation.layers:
         manager = middleware.wrap(context, job)
         if not isinstance(manager, AbstractContextManager):
@@ -271,7 +257,7 @@ def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None
                 f"{type(middleware).__qualname__}.wrap() opened a transaction around the job {job.path}, which must "
                 f"commit its own writes. Do not use atomic() on the database {database()!r} there."
             )
-    invocation.is_entering = False
+    invocation.is_entering_middleware = False
 
 
 def _exit_without_suppressing(manager: AbstractContextManager[Any], *exc_info: Any) -> None:
@@ -293,14 +279,13 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation:
     """
     Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware.
 
-    This is the twin of `run_inside()`, and needs less. The middleware is part of the function here, so the function's
-    timeout covers it. An async job has no transaction, so nothing checks for one.
+    Unlike in `run_inside()`, the middleware is part of the function here, so the function's timeout covers it. An async
+    job has no transaction, so nothing checks for one.
     """
 
     async def func(*args: Any, **kwargs: Any) -> Any:
         async with AsyncExitStack() as exits:
-            # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
-            invocation.is_entering = True
+            invocation.is_entering_middleware = True
             for middleware, context in layers:
                 manager = middleware.awrap(context, job)
                 if not isinstance(manager, AbstractAsyncContextManager):
@@ -309,7 +294,7 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, invocation:
                 # `enter_async_context()` would let the middleware suppress the job's exception, so enter it by hand.
                 await manager.__aenter__()
                 exits.push_async_exit(partial(_aexit_without_suppressing, manager))
-            invocation.is_entering = False
+            invocation.is_entering_middleware = False
 
             return await runnable.func(*args, **kwargs)
 

@@ -1,10 +1,9 @@
 """
 Keep a thread's PostgreSQL sessions for a short time after a job, so that its next job does not have to connect.
 
-A *session* is psycopg's open connection to the server, which a Django *connection* holds in `connection.connection`.
-`keep()` detaches the session from its Django connection, which then looks closed. When a job next uses that connection,
-`connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not when the
-job starts, because a job may run for minutes before its first query.
+`keep()` detaches psycopg's session from its Django connection, which then looks closed. When a job next uses that
+connection, `connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not
+when the job starts, because a job may run for minutes before its first query.
 
 No thread can reach a detached session except through `_kept_by_connection`. Whichever thread pops it from there owns it, so
 the main thread can close expired sessions without a lock and without waking their threads.
@@ -171,7 +170,7 @@ def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
             return None
 
         job_scope = scope.current()
-        if job_scope is None and (job := scope.OnlyJob.running) is not None:
+        if job_scope is None and (job := scope.JobOfChild.running) is not None:
             # In a child of the process pool, a thread has no scope, but works for the child's only job. Make a
             # temporary scope, through which `connect_patiently()` finds that job.
             job_scope = scope.Scope()

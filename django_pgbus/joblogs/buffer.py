@@ -1,9 +1,8 @@
 """
 Hold the start and the end of one run's log in bounded memory.
 
-The first records form the *head*, and the latest ones the *tail*. Those in between are *cut*. A new record is *pending* at
-first, because a handler of the project may still *redact* it, and then the redacted text is kept. It is *observed* if it
-was copied after the project's filters had run. The job's sensitive arguments are *masked* only later, in an *excerpt*.
+The first records form the head and the latest ones the tail, and those in between are cut. A new record is pending at first,
+because a handler of the project may still redact it. The job's sensitive arguments are masked only later, in an `Excerpt`.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ class Pending(NamedTuple):
     prefix: str
     message: str
     trace: str
-    is_observed: bool = False
+    is_observed: bool = False  # It was copied after the project's filters had run.
     is_redacted_by_formatter: bool = False
 
 

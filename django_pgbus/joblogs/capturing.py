@@ -5,13 +5,9 @@ This uses the record factory of `logging`. A handler on the root logger would mi
 would turn off `logging.lastResort` and `basicConfig()`. If the logger has handlers, a record is formatted and copied
 only once one of them has accepted it.
 
-The project's filters and formatters may *redact* a record, and the job's log must not show more than they do. The *owners*
-of a record are the handlers, or else the logger, that report to `_accepted()` when it has passed their filters. A record is
-*withheld* if it went only to an *unobserved* handler, which may redact it unseen. The buffer keeps the first records
-(`head`) and the last (`tail`). An *excerpt* is their text with the job's sensitive arguments masked. If a child of the
-process pool runs the job, the worker process has no records, only the excerpt that the child has *relayed* to it.
-
-A *log call* is one call such as `logger.info()`. `_expect()` notes it when its record is created, before any filter runs.
+The project's filters and formatters may redact a record, and the job's log must not show more than they do. So a record is
+noted when it is created, and copied when it has passed the filters of one of its `owners`: the handlers, or else the logger,
+that report to `_accepted()`. It is withheld if it went only to a handler that may redact it unseen.
 """
 
 from __future__ import annotations
@@ -61,7 +57,7 @@ class _Precedence(NamedTuple):
 
 @dataclass(eq=False, slots=True)
 class _LogCall:
-    """A log call whose record is stored only if one of `owners` accepts it."""
+    """A call such as `logger.info()`, whose record is stored only if one of `owners` accepts it."""
 
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
     original_record_id: int
@@ -106,8 +102,7 @@ def install() -> None:
     if previous_factory is _Process.factory:
         return
 
-    # `LogRecord()` catches `Exception` in places, and would swallow an interrupt such as a timeout. `shielded` delays the
-    # interrupt until the factory returns.
+    # `LogRecord()` catches `Exception` in places, and would swallow an interrupt such as a timeout.
     @shielded
     def factory(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = previous_factory(*args, **kwargs)

@@ -4,8 +4,8 @@ Find out what the project's own log shows of a record.
 A filter may count records, so it must not run twice. An observer, which is a last filter that accepts everything, sees
 what the project's filters have let through. A handler that may drop or redact the record after that is not observed.
 
-An *owner* is a handler or a logger that has an observer. A job's log must not show what the project's own log hides, so a
-handler counts as harmless only if its methods come from a module that is known to change nothing.
+A job's log must not show what the project's own log hides, so a handler counts as harmless only if its methods come from a
+module that is known to change nothing.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ Callback = Callable[[logging.Filterer, logging.LogRecord], None]
 
 @dataclass(eq=False, slots=True)
 class _Observer:
-    owner: logging.Filterer
+    owner: logging.Filterer  # the handler or logger that has this filter
     callback: Callback
 
     def filter(self, record: logging.LogRecord) -> bool:

@@ -3,8 +3,6 @@ Store the logs of this process's jobs.
 
 The completer stores a log before the job's outcome, and periodically during a long run. It has its own connection, so a
 job's rollback keeps the log. A child of the process pool sends its masked log to the worker process.
-
-A run collects its records in a *buffer*. An *excerpt* is the masked text of that buffer, ready to be stored.
 """
 
 from __future__ import annotations

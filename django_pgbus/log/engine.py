@@ -93,7 +93,7 @@ def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **
 def _task_dead_lettered(
     *, delivery: Any, exception: BaseException | None, reason: str, logged: bool = False, **kwargs: Any
 ) -> None:
-    # Do not repeat a traceback that was already logged. The event_failed log line shows an event handler's traceback, and
+
     # Django logs a task's.
     shown = logged and (delivery.topic is not None or django_reaches_our_handlers())
     label = job_label(delivery, attempts_run(delivery, exception))

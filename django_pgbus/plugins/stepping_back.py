@@ -2,7 +2,7 @@
 Let the other processes go first after work has failed in this one.
 
 A process cannot tell bad work from a fault of its own, such as a full disk. If the fault is its own, it is always the
-quickest to be free again, and would use up every attempt. So until its next success, it gives the others a *head start*
+quickest to be free again, and would use up every attempt. So until its next success, it gives the others a head start
 before each claim. While they are seen to take work, it also claims only one job or entry at a time.
 
 The job consumer has one `StepBack`, and so has each consumer group. They apply it only if another process could do the work.

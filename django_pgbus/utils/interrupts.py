@@ -2,7 +2,7 @@
 Deliver an interrupt to a job's thread without harming `logging`, which all threads of the process share.
 
 An interrupt is an exception that can arrive at any bytecode. In a log call, it can leave a lock taken or a file half
-rotated, and a handler's `except Exception` would swallow it. So log calls are *shielded*:
+rotated, and a handler's `except Exception` would swallow it. So log calls are shielded:
 
     Where the thread is                       What happens
     outside a shielded call                   the interrupt is raised at once
@@ -14,8 +14,6 @@ thread releases such locks when a shielded call begins or is broken off, and whe
 
 Loguru and structlog are shielded too, but their locks have no owner, so a thread cannot tell whether to release one. Only
 the oldest of their calls is broken off, because a later one may be waiting for a lock and would keep it.
-
-`execution/timeouts.py` decides which job to interrupt, and when. The *sender* is the thread that then calls `send()`.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ PACKAGE = Path(__file__).parents[2] / "django_pgbus"
 # Django and Python document these.
 DOCUMENTED = {"_meta", "_default_manager", "_base_manager", "_replace", "_asdict", "_fields", "_make", "_exit"}
 # Private names of the package that one of its modules reads from another.
-OWN = {"_at", "_text", "_create_jobs", "_failed", "_settled_before"}
+OWN = {"_at", "_text", "_create_jobs", "_failed", "_had_stored_outcome"}
 # Names that lead to internals without an underscore, by kind.
 INTERNALS = {
     "frames": r"currentframe|_getframe|_current_frames|get(outer|inner)frames|(walk|extract)_stack|f_(back|code|globals)"

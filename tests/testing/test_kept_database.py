@@ -33,7 +33,7 @@ def _test_name(monkeypatch, db):
     monkeypatch.setattr(apps, "_original_database_names", {"default": "shop"})
     with mock.patch.dict(os.environ):
         yield
-    connection_created.disconnect(apps._reset_kept_clone)
+    connection_created.disconnect(apps._reset_reused_clone)
 
 
 def migrate():

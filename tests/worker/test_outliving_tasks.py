@@ -443,7 +443,7 @@ def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):
     pool.event_loop.start()
 
     async def run():
-        async with thread_calls.with_its_calls(a_job(), None):
+        async with thread_calls.waiting_for_calls(a_job(), None):
             await client.connect()
 
     with ThreadPoolExecutor(1) as job_thread:
@@ -455,7 +455,7 @@ def test_outside_a_worker_a_failed_run_stops_waiting_for_a_reader(pool, reported
     pool.event_loop.start()
 
     async def run():
-        async with thread_calls.with_its_calls(a_job(), None):
+        async with thread_calls.waiting_for_calls(a_job(), None):
             await client.connect()
             raise LookupError
 
@@ -473,7 +473,7 @@ def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool
         return await sync_to_async(lambda: "written")()
 
     async def handler():
-        async with thread_calls.with_its_calls(a_job(holds_key=holds_key), None):
+        async with thread_calls.waiting_for_calls(a_job(holds_key=holds_key), None):
             client.reader = asyncio.create_task(write())
 
     async def result():
@@ -506,7 +506,7 @@ def test_a_task_that_outlives_a_stream_handler_can_query_although_the_run_cannot
         await sync_to_async(ask)()
 
     async def handler():
-        async with thread_calls.with_its_calls(job, None):
+        async with thread_calls.waiting_for_calls(job, None):
             client.reader = asyncio.create_task(read())
             await asyncio.sleep(0)
 

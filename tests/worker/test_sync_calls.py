@@ -127,7 +127,7 @@ async def fails_beside_a_call(number):
 
 def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
     judged = threading.Event()
-    monkeypatch.setattr("django_pgbus.execution.executor.outcome_if_cancelled", lambda call: judged.set())
+    monkeypatch.setattr("django_pgbus.execution.executor.outcome_if_stopped", lambda call: judged.set())
     started(pool, "blocks")
     assert inside.wait(TIMEOUT_SECONDS)
     started(pool, "fails_beside_a_call")
