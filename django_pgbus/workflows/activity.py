@@ -1,7 +1,7 @@
 """
 Tell an asyncio task that only waits for other tasks of its workflow from one that may be working.
 
-The job's function runs in its *main task*, and the workflow's tasks are that one and those that it starts outside steps.
+A workflow's tasks are the main task, which runs the job's function, and those that it starts outside steps.
 
 asyncio has no public API for this. In doubt, and if one of the private names below is missing, a task is working. That
 only delays a suspension, while the opposite mistake cancels work that a wait may depend on.
@@ -38,7 +38,7 @@ def _futures_given_to_wait(frame: FrameType) -> list[Any]:
     return [argument for argument in (variables.get("fut"), *variables.get("fs", ())) if asyncio.isfuture(argument)]
 
 
-def blocked_in(task: asyncio.Task[Any]) -> str | None:
+def blocking_method(task: asyncio.Task[Any]) -> str | None:
     """Return the method of an asyncio lock, event or queue that a task awaits, such as "Event.wait", or None."""
     return next(
         (frame.f_code.co_qualname for frame in _frames(task) if _module(frame) in {"asyncio.locks", "asyncio.queues"}),

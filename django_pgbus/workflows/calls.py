@@ -19,7 +19,7 @@ CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, S
 
 
 class CheckedCall(NamedTuple):
-    """A validated call. `path` is the task's import path, and `payload` has the encoded arguments."""
+    """A validated call. `path` is the task's import path."""
 
     task: AnyTask
     path: str
@@ -27,12 +27,12 @@ class CheckedCall(NamedTuple):
     payload: Payload
 
 
-def checked_call(call: Any, where: str, *, leading: int | None = 0) -> CheckedCall:
+def checked_call(call: Any, where: str, *, prepended_args: int | None = 0) -> CheckedCall:
     """
     Validate one call without any SQL. Raises TypeError, InvalidTask or InvalidPayload.
 
     where: how error messages name the call, such as "calls[3]".
-    leading: the number of positional arguments that will be put before the given ones. None skips the signature check.
+    prepended_args: how many positional arguments will be put before the given ones. None skips the signature check.
     """
     task, args, kwargs = _parts(call, where)
     backend = task.get_backend()
@@ -44,8 +44,8 @@ def checked_call(call: Any, where: str, *, leading: int | None = 0) -> CheckedCa
     try:
         path = checked_path(task)
         payload = prepare(args, kwargs)
-        if leading is not None:
-            check_arguments(task, [None] * leading + payload.args, payload.kwargs)
+        if prepended_args is not None:
+            check_arguments(task, [None] * prepended_args + payload.args, payload.kwargs)
     except InvalidPayload as error:
         raise type(error)(f"{where}: {error}", path=f"{where}.{error.path}") from None
     except InvalidTask as error:

@@ -1,15 +1,12 @@
 """
 `on_cancel()`: register a job that undoes a workflow's work if the workflow is cancelled.
 
-The job is a *compensation*, and is stored together with a step of the kind "on_cancel". That step's value is a JSON object:
+Such a compensation is stored together with a step of the kind "on_cancel". That step's value is a JSON object:
 
     task         the job's task
     step         the step inside whose function it was registered, if any
     withdrawn    present after withdraw_on_cancel()
     enqueued_as  the job's id, once it is enqueued
-
-`run.halt()` raises an error that ends the run even if the workflow catches it. `run.bookkeeping()` does so for a database
-error in its block. Inside a step's function it gets `only_outages`, since the job's own transaction can cause other errors.
 """
 
 from __future__ import annotations
@@ -57,9 +54,9 @@ def on_cancel(name: str, call: CallLike) -> None:
     """
     run = current_run("on_cancel")
     delivery = run.delivery
-    delivery.has_compensations = True  # This makes the job's end enqueue or delete the registered jobs.
+    delivery.has_compensations = True
     if (outer := current_step.get()) is not None:
-        with run.bookkeeping(only_outages=True):
+        with run.halt_on_database_error(only_outages=True):
             _register_inside(run, name, call, outer)
         return
     with _even_if_stopped(run, lambda: _register_without_begin(run, name, call)):
@@ -75,7 +72,7 @@ def on_cancel(name: str, call: CallLike) -> None:
     try:
         atomically(register)
     except Exception as error:  # The workflow must not go on as if the job were registered.
-        run.halt(error)
+        run.halt_and_raise(error)
 
 
 async def aon_cancel(name: str, call: CallLike) -> None:
@@ -93,7 +90,7 @@ def withdraw_on_cancel(name: str) -> None:
     if isinstance(name, str):  # Any other value gets the WorkflowError below.
         require_name(name, "A step's name")
     is_in_step = current_step.get() is not None
-    with run.bookkeeping(only_outages=is_in_step):
+    with run.halt_on_database_error(only_outages=is_in_step):
         # A step that was registered in the current transaction is not among the run's steps yet.
         step = (run.steps.get(name) or _load(run, name)) if isinstance(name, str) else None
     if step is None or step.kind != KIND:
@@ -103,7 +100,7 @@ def withdraw_on_cancel(name: str) -> None:
 
     def withdraw() -> None:
         if not compensations.withdraw(run.delivery, name):
-            run.halt_as_superseded()
+            run.raise_superseded()
 
     if "withdrawn" in decode(step):
         return
@@ -113,8 +110,8 @@ def withdraw_on_cancel(name: str) -> None:
         label = f"withdraw_on_cancel({step.number})"
         with _even_if_stopped(run, lambda: retrying(withdraw)):
             run.begin(label, "withdraw_on_cancel")
-        run.allow_again(label)
-    with run.bookkeeping(only_outages=is_in_step):
+        run.unregister(label)
+    with run.halt_on_database_error(only_outages=is_in_step):
         retrying(withdraw)
 
 
@@ -186,10 +183,10 @@ def _register_inside(run: WorkflowRun, name: str, call: CallLike, outer: str) ->
     if (stored := _load(run, name)) is not None:
         _require_same_call(stored, outer)
         return
-    # register() raises if the name is taken or the job has too many steps. Only those checks are needed, so
-    # allow_again() frees the name: after a rollback, this call may be repeated in the same run.
+    # Only the checks of the name and of the number of steps are needed. The name is freed again, because this call may
+    # be repeated in the same run after a rollback.
     run.register(name, KIND, stored=None)
-    run.allow_again(name)
+    run.unregister(name)
     _register_without_begin(run, name, call, outer)
     wake.once_committed(lambda: run.reload(name))  # The run must not know of a step that is rolled back.
 
@@ -204,7 +201,7 @@ def _register_without_begin(run: WorkflowRun, name: str, call: CallLike, outer: 
     def register() -> None:
         written = store.write(run.delivery, name, kind=KIND, number=number, value=_step_value(job, outer))
         if written is None:
-            run.fence()  # The lease is lost, so this raises.
+            run.lock_job_or_raise()
         elif written.step is not None:  # Otherwise the step existed, so the job was already registered.
             compensations.add(run.delivery.id, name, job)
 

@@ -1,9 +1,8 @@
 """
 `ChainResult`: follow, wait for and cancel a chain that was enqueued.
 
-The job ids of all links are reserved in advance, but a link's job exists only once the link before it has succeeded. So the
-*furthest* link that has a job gives the chain's state. A chain is *cut short* if that link has succeeded and is not
-the last.
+The job ids of all links are reserved in advance, but a link's job exists only once the link before it has succeeded.
+So the last link that has a job gives the chain's state.
 """
 
 # ruff: noqa: ASYNC109  (both twins take `timeout`)
@@ -76,7 +75,7 @@ class ChainResult:
     @property
     def errors(self) -> list[TaskError]:
         """Return the errors of the current link."""
-        if not self._is_cut_short:
+        if not self._next_link_is_missing:
             return self.current.errors
         message = (
             f"Job {self.current.id} succeeded, but its next link does not exist. That job was deleted, or a worker of "
@@ -148,7 +147,7 @@ class ChainResult:
         return self.job_ids.index(self.current.id)
 
     @property
-    def _is_cut_short(self) -> bool:
+    def _next_link_is_missing(self) -> bool:
         return self.status == TaskResultStatus.FAILED and self.current.status == TaskResultStatus.SUCCESSFUL
 
     def _poll(self) -> bool:

@@ -1,8 +1,7 @@
 """
 Find the child jobs of `gather()`, and their parents.
 
-The children of one gather form a batch. A child is *redriven* if it is retried as a dead letter, which takes it out of that
-batch. A parent has *moved on* if it has got the gather's outcome and will not read the child again.
+The children of one gather form a batch. A child that is redriven (retried as a dead letter) leaves that batch.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ class Parent(NamedTuple):
     child: int
     batch: int
     id: int | None
-    state: str | None  # waiting, dead, moved on or ended
+    state: str | None  # waiting, dead, moved on (it will not read the child again) or ended
 
 
 def wake_key(batch: int) -> str:
@@ -49,7 +48,7 @@ def wake_key(batch: int) -> str:
     return mailbox.reserved_key(f"batch:{batch}")
 
 
-def lock_parent(job: int) -> bool:
+def lock_and_read_cancel_request(job: int) -> bool:
     """Delay cancel requests until the transaction ends, and return whether the job already has one. Locks: messages."""
     return any(requested for (requested,) in children_sql.LOCK_PARENT.tuples(job=job))
 
@@ -95,7 +94,7 @@ def late_members(batches: Sequence[int]) -> list[int]:
 
 def abandoned(ids: Sequence[int]) -> dict[int, int]:
     """
-    Return {child: ancestor} for the dead letters that no workflow needs, because that ancestor has ended or moved on.
+    Return {child: ancestor} for the dead letters that no workflow needs, because that ancestor will never read them.
 
     A parent that is a dead letter itself needs its children, unless it is abandoned too.
     """
@@ -128,9 +127,8 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     wait for them, so its own keys count too.
     """
     run_is_ordered = ORDERED in parse_or_empty(run.constraints).requires
-    # A lock is a pair of what a job waits for ("key" for a uniqueness key, or "semaphore") and the key itself.
-    # A waiting workflow keeps only a uniqueness key (`is_exclusive`) or an ordered slot. If `run` is ordered, every rule
-    # is checked, because its slot also blocks a job whose limit has the same key and is not ordered.
+    # A waiting workflow keeps only a uniqueness key or an ordered slot. If `run` is ordered, every rule is checked,
+    # because its slot also blocks a job whose limit has the same key and is not ordered.
     task_by_lock = {
         (rule.waits_for, rule.key): task
         for task, constraints in jobs

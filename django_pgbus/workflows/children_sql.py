@@ -1,17 +1,11 @@
 """
 The statements that find the child jobs of `gather()` and the links of chains.
 
-A gather is a row of `pgbus_steps` whose `batch_id` names the batch of its children. Unless its state is 'done', its value
-is a JSON object:
+A gather is a row of `pgbus_steps` whose `batch_id` names the batch of its children. Until it is 'done', its value is
+the JSON object that `gathering.py` describes. That lists the children's ids too, because a redriven job (a retried
+dead letter) has left its batch.
 
-    children    the ids of the children
-    failures    one array for each job that did not succeed, with the job's id at index 1
-    timed_out   present if the gather's timeout has passed
-    final       present once no replay will read the children again
-
-The ids are needed besides the batch, because a *redriven* job, which is a retried dead letter, has left its batch. An
-unfinished job is in `pgbus_messages`, `pgbus_delayed` or `pgbus_blocked_executions`. Batch ids are compared with BETWEEN
-only to steer the planner, as `batches/sql.py` explains.
+Batch ids are compared with BETWEEN only to steer the planner, as `batches/sql.py` explains.
 """
 
 from django_pgbus.postgres import Statement
@@ -197,7 +191,7 @@ PARENTS = Statement(
         CROSS JOIN LATERAL (
             SELECT json_array_elements_text(step.value::json -> 'children')
             UNION ALL
-            SELECT json_array_elements(step.value::json -> 'failures') ->> 1
+            SELECT json_array_elements(step.value::json -> 'failures') ->> 1 -- the job's id
         ) AS listed (id)
         WHERE step.batch_id < (SELECT max(id) FROM job WHERE batch_id IS NULL AND may_be_redriven)
           AND step.state <> 'done'

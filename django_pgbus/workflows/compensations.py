@@ -1,7 +1,7 @@
 """
 Store the jobs that `on_cancel()` registers, and enqueue them when their workflow is discarded.
 
-Such a job is a *compensation*. A workflow is *discarded* if it is cancelled, expires, or is given up as a dead letter.
+That happens if the workflow is cancelled, expires, or is given up as a dead letter.
 
 A row describes its job completely, so enqueueing it imports no task. One transaction deletes the row and inserts the job,
 which therefore happens once, whichever process gets there first.
@@ -74,7 +74,7 @@ def settle(workflows: Sequence[int]) -> int:
         )
         for row in rows
     ]
-    # With LINK, `task_enqueued` is left to announce(), so that a receiver cannot break this transaction.
+    # `task_enqueued` is sent after the commit, so that a receiver cannot break this transaction.
     if enqueued := list(zip(jobs, create.create(jobs, create.LINK), strict=True)):
         wake.once_committed(lambda: create.announce(enqueued))
     return len(enqueued)
@@ -96,7 +96,6 @@ class Unsettled:
     """
 
     def __init__(self) -> None:
-        # The walk pages through the job ids from 0, and mostly rests while none of these tables changes.
         self._walk = Walk(0, ("compensations", *JOB_TABLES))
 
     def sweep(self) -> int:

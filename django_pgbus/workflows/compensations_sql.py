@@ -1,5 +1,5 @@
 """
-The statements for *compensations*, the jobs that `on_cancel()` registers.
+The statements for compensations, the jobs that `on_cancel()` registers.
 
 Each has a row in `pgbus_compensations` and a step in `pgbus_steps`, both under the workflow's `job_id` and the step's
 `name`. The step's JSON value shows what became of the job.
@@ -16,8 +16,7 @@ ADD = Statement(
     """
 )
 
-# Deletes a compensation, and notes that in its step. FENCE locks the workflow's row, and finds none if the run has lost its
-# lease. Nothing changes then. The caller only checks whether a row is returned, and ignores FENCE's `discard_requested`.
+# Deletes a compensation, and notes that in its step. Changes nothing and returns no row if the run has lost its lease.
 WITHDRAW = Statement(
     sql=f"""
     WITH job AS MATERIALIZED ({FENCE.sql}), gone AS (

@@ -1,15 +1,15 @@
 """
 Convert the exception of a failed step to a value that can be stored, and back. Nothing is pickled.
 
-The value is a JSON object. Its `details` hold the whole exception as a *node* (see `snapshots.py`), and its `classes` repeat
-those of that node. A node is *plain* if it is ordinary JSON, without a `TAG` key at any depth.
+The value is a JSON object. Its `details` hold the whole exception as a node of `snapshots.py`, and its `classes` repeat
+those of that node.
 
-A *summary* is what the admin shows of an error. A stored value without `details` is a summary itself. It has these keys:
+The admin shows only a summary of an error. A stored value without `details` is such a summary. It has these keys:
 
     classes            the paths ("module:name") of the exception's class and its bases
     message, group     for an exception group: its message, and the summaries of its members
     messages, code     for Django's ValidationError
-    args, attributes   for any other exception, as far as they are plain
+    args, attributes   for any other exception, as far as they are plain JSON
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from django_pgbus.workflows.snapshots import (
     REQUEST,
     REQUEST_ATTRIBUTES,
     TAG,
-    Probing,
     Snapshot,
+    SuppressUserErrors,
     class_path,
     new_error,
     rebuild_error,
@@ -115,6 +115,6 @@ def _from_summary(value: dict[str, Any]) -> BaseException:
     else:
         error.args = tuple(value.get("args", ()))
     for attribute, attribute_value in value.get("attributes", {}).items():
-        with Probing():  # This ignores the error from an attribute that is read-only or refuses the value.
+        with SuppressUserErrors():  # The attribute may be read-only, or refuse the value.
             object.__setattr__(error, attribute, attribute_value)
     return error

@@ -2,10 +2,8 @@
 Decide whether a workflow's code may have seen the error of a step.
 
 An error is stored before the next step begins, because that step may belong to an `except` branch, which every replay
-must take too. The exception is an error that has ended its asyncio task or pool call, and that the caller cannot have
-read from it. That error is probably going to fail the attempt, and the retry must call the step's function again.
-
-A *pool call* is a function that the job has submitted to a thread pool. Its `parent` is the pool call that submitted it.
+must take too. The exception is an error that has ended its asyncio task or its call in a thread pool, and that the
+caller cannot have read. That error will probably fail the attempt, and the retry must call the step's function again.
 """
 
 from __future__ import annotations

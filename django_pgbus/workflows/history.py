@@ -1,12 +1,10 @@
 """
 Keep the order in which the steps of a job began and ended, so that concurrent code takes the same path in every run.
 
-An *event* is the beginning or the end of a stored step, and its *turn* is its place in that order: a pair of a timestamp
-and a counter, which orders the errors that share that timestamp and is otherwise 0. The code gets a step's outcome (its
-value or error) only after it has repeated all earlier events, that is, called the steps that had begun and got the outcomes
-of those that had ended. A new outcome comes after all stored ones.
+Each beginning and each end of a stored step is an event, and its turn is its place in that order. The code gets a
+step's value or error only after it has repeated all earlier events. A new outcome comes after all stored ones.
 
-A stored step that the replay has not called by its turn is *late*. If nothing can call it any more, it is skipped.
+A stored step that the replay has not called by its turn is late. If nothing can call it any more, it is skipped.
 Otherwise, time cannot tell a slow step from a removed one, so each step stores a hash of the workflow's code:
 
     Situation                                             What the replay does with a late step
@@ -187,13 +185,13 @@ class History:
         name: str,
         turn: tuple[float, float],
         may_call_a_step: Callable[[], bool] | None,
-        is_contended: Callable[[], bool] = lambda: False,
+        only_awaits_locks: Callable[[], bool] = lambda: False,
     ) -> bool:
         """
         Return whether the code may get the outcome of the step `name`, because all earlier events are repeated or skipped.
 
         may_call_a_step: tells whether other code of the job could still call a step. With None, no step is skipped.
-        is_contended: tells whether that code only waits for a lock, which the caller of this step may be holding.
+        only_awaits_locks: tells whether that code is blocked by a lock, which the caller of this step may be holding.
         """
         with self._lock:
             while self._events:
@@ -203,7 +201,7 @@ class History:
                         return True
                     if event.name in self._begun:  # That step is in progress, and its outcome comes first.
                         return False
-                    if may_call_a_step is None or self._waits_for_late_step(event, may_call_a_step, is_contended):
+                    if may_call_a_step is None or self._waits_for_late_step(event, may_call_a_step, only_awaits_locks):
                         return False
                 heapq.heappop(self._events)
             return True
@@ -212,18 +210,18 @@ class History:
         return event.name in (self._ended if event.is_end else self._begun)
 
     def _waits_for_late_step(
-        self, event: _Event, may_call_a_step: Callable[[], bool], is_contended: Callable[[], bool]
+        self, event: _Event, may_call_a_step: Callable[[], bool], only_awaits_locks: Callable[[], bool]
     ) -> bool:
         # The code may take as long as it first did to get here, and each step that it reaches restarts the count.
         late_by = time.monotonic() - max(self._started_at + event.seconds_into_job, self._last_progress_at)
-        if not may_call_a_step():  # No other thread or task is left that could call the late step.
+        if not may_call_a_step():
             return False
         if late_by < GRACE_SECONDS:
             return True
         # If the other code only awaits a lock, this step's caller may hold it, and the late step could never come first.
-        return not is_contended() and self.insists_on(event.name, late_by)
+        return not only_awaits_locks() and self.keeps_waiting_or_halts(event.name, late_by)
 
-    def insists_on(self, name: str, late_by: float) -> bool:
+    def keeps_waiting_or_halts(self, name: str, late_by: float) -> bool:
         """Return whether the replay must keep waiting to repeat a step. Fail the attempt once it has waited too long."""
         if name in self._required and late_by >= self._patience_seconds:
             self._halt(

@@ -1,9 +1,4 @@
-"""
-What workflows and chains do when the engine calls them. See `jobs/hooks.py`.
-
-In an `EndedJob`, the state "waiting" means that only the run has ended, and the job will run again. A *compensation* is a
-job that `on_cancel()` has registered, and a *successor* is the job that `restart()` enqueues.
-"""
+"""What workflows and chains do when the engine calls them. See `jobs/hooks.py`."""
 
 from __future__ import annotations
 

@@ -112,7 +112,7 @@ class _Loop:
         report_progress(self.rows_done, total, self.name)
 
     def _measure(self) -> _Span:
-        with self.run.bookkeeping(only_outages=True):
+        with self.run.halt_on_database_error(only_outages=True):
             key = self.queryset.values_list(*self.columns).last()
             if key is None:
                 return _Span(last=None, rows=0)
@@ -123,7 +123,7 @@ class _Loop:
         rest = self.queryset.filter(pk__lte=self._from_stored_key(self.end_key))
         if self.last_key is not None:
             rest = rest.filter(pk__gt=self._from_stored_key(self.last_key))
-        with self.run.bookkeeping(only_outages=True):
+        with self.run.halt_on_database_error(only_outages=True):
             self._require_enough_steps(rest)
             fetched_rows = list(rest[: self.size])
         rows = list({row.pk: row for row in fetched_rows}.values())  # A join can repeat a row.

@@ -1,8 +1,6 @@
 """
 Store workflow messages, and the waits of the jobs that expect them.
 
-A wait records that a sleeping job expects a message with a certain key. `workflows/waking.py` matches the two.
-
 A tenant's message reaches only a step that waits in that tenant. If a stored step has no tenant, any message
 wakes its job. The replay then notes the tenant, and takes only a message that is meant for it.
 """

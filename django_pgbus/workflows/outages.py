@@ -1,4 +1,4 @@
-"""Outlast a database outage. `WorkflowRun.bookkeeping()` ends the run if these functions give up."""
+"""Retry the reads and writes of a workflow's steps while the database is down."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def until_stored(write: Callable[[], T], job: Delivery, is_stopped: Callable[[],
     with timeouts.paused():
         while True:
             try:
-                # The hook makes `pgbus status` report writes that a reachable database keeps refusing.
+                # `pgbus status` reports writes that a reachable database keeps refusing.
                 stored = with_reconnects(write, on_error=partial(shortages.note_failed_write, since=began_at))
             except Exception as error:
                 # A shortage, such as a full disk, postpones the job instead, and the step runs again.

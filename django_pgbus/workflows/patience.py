@@ -2,7 +2,7 @@
 How long a run waits for work outside its steps, and when the job tries that work again.
 
 Nothing tells a slow request from an endless background task, so both count as work for a limited time. A run that is
-then suspended leaves a waiting sleep, which wakes the job. The next run deletes that row, and is twice as patient.
+then suspended leaves a waiting sleep, which wakes the job. The next run deletes that row, and waits twice as long.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from contextvars import ContextVar
 from typing import Final
 
 UNFINISHED_STEP: Final = "(unfinished asyncio task)"
-# The *patience*: how long each run in a row waits after its last workflow call.
+# How long each run in a row waits after its last workflow call.
 SECONDS: Final = (60.0, 120.0, 240.0, 480.0, 960.0, 1920.0, 3600.0)
-# The seconds until the next run. They grow faster than the patience, so that an endless task costs ever less.
+# The seconds until the next run. They grow faster than those waits, so that an endless task costs ever less.
 DELAYS: Final = (15.0, 60.0, 240.0, 960.0, 3840.0, 15360.0, 61440.0, 86400.0)
 # The part of the job's timeout after which the run is suspended, so that a background task cannot fail the attempt.
 TIMEOUT_SHARE: Final = 0.9

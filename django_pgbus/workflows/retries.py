@@ -1,8 +1,8 @@
 """
 Count the attempts of a step with `max_attempts`, and wait between them.
 
-The count and the end of the backoff are a row of their own, a waiting sleep, which exists only until the step has an
-outcome. Its value is {"failures": count}.
+They are kept in a separate row of `pgbus_steps`, stored as a waiting sleep. Its value is {"failures": count}, and it
+is due when the backoff ends. The row is deleted once the step has an outcome.
 """
 
 from __future__ import annotations
@@ -25,32 +25,33 @@ from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
 
 
-def await_backoff(run: WorkflowRun, name: str) -> None:
+def suspend_during_backoff(run: WorkflowRun, name: str) -> None:
     """Suspend the run if the step has failed before and its next attempt is not due."""
     if (row := run.steps.get(_row_name(name))) is not None:
-        run.retry_rows[name] = row.name  # The run deletes this row once the step has an outcome.
+        run.attempt_count_rows[name] = row.name
         if (remaining := row.remaining or 0.0) > 0:
-            run.suspend(remaining, step=row.name)
+            run.raise_suspension(remaining, step=row.name)
 
 
-def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int) -> None:
+def suspend_if_retryable(run: WorkflowRun, name: str, error: Exception, max_attempts: int) -> None:
     """Count a failed attempt and suspend the run until the next one. Return if there is to be no other attempt."""
     delivery = run.delivery
     row_name = _row_name(name)
     earlier = run.steps.get(row_name)
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
     is_last = failures >= max_attempts
-    # One of the job's rules, such as a circuit breaker, can excuse the failure. halt() then raises, so the failure uses
-    # none of the step's attempts.
+    # One of the job's rules, such as a circuit breaker, can grant a retry that uses none of the step's attempts.
     if delivery.constraints is not None and load(delivery).policy.retries(error):
         answers = hooks.grant_uncounted_retry(delivery, error, may_retry=True, is_last=is_last)
         if uncounted_retry := next(filter(None, answers), None):
-            run.halt(UncountedStepRetry(error, uncounted_retry))
+            run.halt_and_raise(UncountedStepRetry(error, uncounted_retry))
     if is_last or (delay := _delay(run, error, failures)) is None:
-        run.exhausted.add(name)  # Unless the workflow catches the error, the job becomes a dead letter without a retry.
+        run.exhausted_steps.add(
+            name
+        )  # Unless the workflow catches the error, the job becomes a dead letter without a retry.
         return
 
-    run.allow_again(row_name)  # An async step can fail several times in one run.
+    run.unregister(row_name)  # An async step can fail several times in one run.
     run.register(row_name, "sleep", earlier)
 
     def replace_row() -> None:
@@ -59,18 +60,18 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
             run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
 
     with_reconnects(replace_row)
-    run.retry_rows[name] = row_name
-    run.suspend(delay, step=row_name)
+    run.attempt_count_rows[name] = row_name
+    run.raise_suspension(delay, step=row_name)
 
 
 def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
-    """Return the task's backoff, whose function sees the step's count as `attempts`, or None if it rules out a retry."""
+    """Return the seconds until the step's next attempt, or None if the task's retry policy rules one out."""
     runnable = load(run.delivery)
     if not runnable.policy.retries(error):
         return None
+    # A backoff function receives the job's TaskResult. Build one whose `attempts` are those of the step.
     invocation = Invocation(replace(run.delivery, attempts=failures), runnable, time.monotonic())
-    # The backoff function gets the job's TaskResult, which is built from a copy of the delivery.
-    runnable.open(invocation, worker="")  # This decodes the arguments. The copy needs no worker's name.
+    runnable.open(invocation, worker="")  # This decodes the arguments.
     subject = runnable.result_or_event_of(invocation)
     return backoff.delay(
         runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=invocation.scrub

@@ -1,29 +1,22 @@
 """
 Coordinate the async workflow calls of one run, so that concurrent code takes the same path in every run.
 
-A *wait* is a call that cannot end yet, such as asleep(). Each call that has not returned is in one of four states:
+Each call that has not returned is in one of four states:
 
     active                 It is running its step, or reading or storing the step's row.
-    awaiting its turn      It has its *outcome*, a value or an error. The code gets outcomes one at a time, in the order
-                           that `history.py` gives, so a race keeps its winner.
-    pending                It is a wait. While the run is *busy* with other work, pending waits end in place, one at a time
-                           and in the order in which they became *ready*, so a race's loser takes no message.
+    awaiting its turn      It has its value or error. The code gets these outcomes one at a time, in the order that
+                           `history.py` gives, so a race keeps its winner.
+    pending                It is a wait that cannot end yet, such as asleep(). While the run has other work, pending
+                           waits end one at a time, in the order in which they became ready, so a race's loser takes
+                           no message.
     awaiting cancellation  It replays a step that an earlier run cancelled, and so waits to be cancelled again.
 
-The *turn giver* is the task that hands out outcomes, and ends when none is left. A running sync step() is *in flight*.
-
-A call that is pending or awaits its turn is blocked on a future, its *gate*, which the scheduler opens. A wait has *rivals*
-if the job had other calls or tasks when it began. It then becomes pending even if it could end, until it is chosen.
-
-Once only pending waits are left, the scheduler *halts* the run at all of them, which decides that the job is suspended. It
-then *unwinds* the job's code by cancelling the job's *main task*, which no `return_exceptions=True` can collect. Other tasks
-of the job keep the run busy only while its *patience* lasts (see `patience.py`). The job then runs again by itself.
+Once only pending waits are left, the scheduler halts the run, which suspends the job. It then unwinds the job's code by
+cancelling the job's main task, which no `return_exceptions=True` can collect. Other tasks of the job delay this only for
+a limited time (see `patience.py`).
 
 A cancellation is a step's outcome like an error. A thread cannot be cancelled, however. A step that finishes anyway returns
 its value, and the next `await` is cancelled instead.
-
-`run.py` explains the states of the run itself. It is *stopped* by the worker, *ended* once its function has returned or
-raised, and *over* if it is halted, stopped or ended.
 """
 
 from __future__ import annotations
@@ -50,7 +43,7 @@ from django_pgbus.execution.runnable import load
 from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.utils import internals
 from django_pgbus.workflows import mailbox, patience
-from django_pgbus.workflows.activity import blocked_in, is_working
+from django_pgbus.workflows.activity import blocking_method, is_working
 from django_pgbus.workflows.failures import Failure, already_stored, seen_among
 
 if TYPE_CHECKING:
@@ -107,25 +100,26 @@ class AsyncCall:
     handled_error: BaseException | None = field(default_factory=sys.exception)
     failure: Failure | None = None  # its own error, until the caller gets that
     cancelled: asyncio.CancelledError | None = None  # caught, and not yet passed on to the caller
-    gate: asyncio.Future[None] | None = None
+    wakeup: asyncio.Future[None] | None = None  # awaited while the call is pending or awaits its turn
 
     # These apply to a wait.
     awaited: AwaitedStep | None = None
     due_at: float = math.inf
     sent_at: float | None = None  # when its message was sent: infinite if it has none, None before the first look
-    has_rivals: bool = False
+    # The job had other calls or tasks when the wait began. It stays pending, even if it could end, until it is chosen.
+    must_yield: bool = False
 
     @property
-    def is_at_closed_gate(self) -> bool:
-        """Return False once the gate is opened, cancelled or given an error, although the call's task has yet to resume."""
-        return self.gate is not None and not self.gate.done()
+    def is_blocked(self) -> bool:
+        """Return False once the call is woken, cancelled or given an error, although its task has yet to resume."""
+        return self.wakeup is not None and not self.wakeup.done()
 
-    def open_gate(self) -> None:
+    def resume(self) -> None:
         """Resume the call's task, unless a cancellation or a halt already does."""
-        if self.gate is not None and not self.gate.done():
-            self.gate.set_result(None)
+        if self.wakeup is not None and not self.wakeup.done():
+            self.wakeup.set_result(None)
 
-    async def shielded(self, work: Awaitable[T], *, even_if_stopped: bool = False) -> T:
+    async def await_to_end(self, work: Awaitable[T], *, even_if_stopped: bool = False) -> T:
         """
         Await `work` to its end, and only note a cancellation in `cancelled`.
 
@@ -171,8 +165,8 @@ class Scheduler:
 
         self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # a heap of (turn, arrival, call)
         self._arrivals = itertools.count()
-        self._turn_giver: asyncio.Task[None] | None = None
-        self._is_outcome_on_its_way = False  # `_turn_giver` is handing out an outcome, not holding it back.
+        self._dispatcher: asyncio.Task[None] | None = None  # runs `_dispatch_outcomes()` while outcomes are queued
+        self._is_outcome_on_its_way = False  # The next outcome is being handed out, not held back.
 
         self._watcher: asyncio.Task[None] | None = None  # runs `_watch_waits()` while calls are pending
         self._waits_in_progress: set[AsyncCall] = set()  # the calls with `may_wait` that are not pending
@@ -214,7 +208,7 @@ class Scheduler:
             # Let an error that nothing catches end the run before this step begins, which would store it for good.
             await call.pause(_let_tasks_react())
         call.seen_failures = self._seen_failures()
-        call.has_rivals = call.may_wait and not self._is_alone(call)
+        call.must_yield = call.may_wait and not self._is_alone(call)
 
         try:
             value = await self._attempt_until_ended(call, attempt)
@@ -255,7 +249,7 @@ class Scheduler:
                     raise
                 # Otherwise the run is halted. The code could collect that error, so the call waits to be unwound.
             await self._stay_pending(call)
-            run.allow_again(call.name)  # The next attempt begins the step again, which would count as a duplicate name.
+            run.unregister(call.name)  # The next attempt begins the step again.
 
     def _has_concurrent_calls(self) -> bool:
         """Return whether there is a call besides the asking one, which is active. Replayed cancellations do not count."""
@@ -291,11 +285,16 @@ class Scheduler:
                 if call.cancelled is None and steps_are_idle and not self._working_tasks():
                     # No work is left that could cancel the call, so only a timer can, which need not be sat through.
                     self._expire_next_timeout(within=after)
-                elif may_not_recur and steps_are_idle and late_by > 0 and not self._has_patience(self._working_tasks()):
+                elif (
+                    may_not_recur
+                    and steps_are_idle
+                    and late_by > 0
+                    and not self._still_waits_for(self._working_tasks())
+                ):
                     break  # The tasks that still work may be endless.
-                elif not run.is_over and (may_not_recur or run.history.insists_on(call.name, late_by)):
-                    # The other work may yet raise that error again. And if the workflow's code is unchanged, the history
-                    # insists on the cancellation, because going on without it could take another branch.
+                elif not run.is_over and (may_not_recur or run.history.keeps_waiting_or_halts(call.name, late_by)):
+                    # The other work may yet raise that error again. And if the workflow's code is unchanged, going on
+                    # without the cancellation could take another branch.
                     extended_at = time.monotonic()
         finally:
             self._awaiting_cancellation.discard(call)
@@ -315,7 +314,7 @@ class Scheduler:
             names = [name for name in names if run.was_cancelled_by_unstored_error(name)]
             # Halt first, so that no step begins in between. The next run loads a history without them.
             run.set_halt(StepPending(seconds=0.0, wait=AwaitedStep(step=call.name)))
-            await call.shielded(sync_to_async(run.forget)(*names))
+            await call.await_to_end(sync_to_async(run.forget)(*names))
         await self._stay_pending(call)  # Until the halt unwinds the job's code.
 
     def _expire_next_timeout(self, *, within: float) -> None:
@@ -349,18 +348,17 @@ class Scheduler:
         turn = self._run.turn_of(call.name) or history.last_turn()  # An outcome that is not stored comes last.
         del self._active[call]
         # The call returns at once if no other call could come first, and the replay has repeated all earlier steps.
-        # Otherwise it queues for `_give_turns()`. Only that task may skip a stored step that the replay never calls,
-        # so `may_call_a_step=None` forbids skipping here.
-        if self._active or self._turn_giver is not None or not history.is_next(call.name, turn, may_call_a_step=None):
+        # Otherwise it queues for `_dispatch_outcomes()`, which alone may skip a stored step that the replay never calls.
+        if self._active or self._dispatcher is not None or not history.is_next(call.name, turn, may_call_a_step=None):
             self._awaiting_turn.add(call)
             heapq.heappush(self._turns, (turn, next(self._arrivals), call))
-            # Until `_give_turns()` has looked, assume that the code is about to get this outcome and act on it. Otherwise
+            # Until the dispatcher has looked, assume that the code is about to get this outcome and act on it. Otherwise
             # a call that awaits its cancellation would take the run for idle, and end a timeout early.
             self._is_outcome_on_its_way = True
-            self._turn_giver = self._turn_giver or asyncio.create_task(self._give_turns())
+            self._dispatcher = self._dispatcher or asyncio.create_task(self._dispatch_outcomes())
         while call in self._awaiting_turn:
-            call.gate = asyncio.get_running_loop().create_future()
-            await call.pause(call.gate)
+            call.wakeup = asyncio.get_running_loop().create_future()
+            await call.pause(call.wakeup)
         if call.cancelled is not None:
             self._pass_cancellation_on(call, call.cancelled)
 
@@ -385,7 +383,7 @@ class Scheduler:
                 call.task.uncancel()  # The same request is repeated, so the task's count must not grow.
                 call.task.cancel()
 
-    async def _give_turns(self) -> None:
+    async def _dispatch_outcomes(self) -> None:
         main_task.set(None)  # This task's timers are not the job's.
         try:
             while self._turns:
@@ -397,32 +395,31 @@ class Scheduler:
                     continue
                 heapq.heappop(self._turns)
                 self._awaiting_turn.remove(call)
-                call.open_gate()
+                call.resume()
                 await _let_tasks_react()
         finally:
-            self._turn_giver = None
+            self._dispatcher = None
             self._is_outcome_on_its_way = False
             while self._awaiting_turn:  # Calls are left only if the event loop is closing.
-                self._awaiting_turn.pop().open_gate()
+                self._awaiting_turn.pop().resume()
             self._turns.clear()
 
     def _is_next(self, call: AsyncCall, turn: tuple[float, float]) -> bool:
-        return self._run.history.is_next(call.name, turn, self._may_call_a_step, self._is_contended)
+        return self._run.history.is_next(call.name, turn, self._may_call_a_step, self._only_awaits_locks)
 
-    def _is_contended(self) -> bool:
+    def _only_awaits_locks(self) -> bool:
         """
         Return whether the job's tasks only wait for locks or queues, which a replay may reach in another order.
 
-        The task whose outcome is held back may hold such a lock, so the replay then stops insisting on the stored order.
+        The task whose outcome is held back may hold such a lock, so the replay then gives up the stored order.
         """
         if self._active:
             return False
         tasks = self._working_tasks()
-        # Each is a name such as "Lock.acquire", or None for a task that does other work.
-        methods = {blocked_in(task) for task in tasks}
+        methods = {blocking_method(task) for task in tasks}
         lock_methods = methods - {None, "Event.wait", "Queue.get"}
         # Beside a task that waits for a lock, other work counts only for a time, since it may be an endless task.
-        if lock_methods and not self._has_patience(tasks):
+        if lock_methods and not self._still_waits_for(tasks):
             return True
         # Otherwise all tasks must be blocked. Events alone do not count, because no task holds an event.
         return None not in methods and bool(methods - {"Event.wait"})
@@ -450,13 +447,13 @@ class Scheduler:
         self._pending[call] = None
         call.sent_at = None  # The watcher has yet to look for its message.
         self._last_call_at = time.monotonic()
-        call.gate = asyncio.get_running_loop().create_future()
+        call.wakeup = asyncio.get_running_loop().create_future()
         self._watcher = self._watcher or asyncio.create_task(self._watch_waits())
         try:
-            await call.gate
+            await call.wakeup
         finally:
             del self._pending[call]
-            call.gate = None
+            call.wakeup = None
         self._active[call] = None
 
     async def _watch_waits(self) -> None:
@@ -478,15 +475,15 @@ class Scheduler:
         """
         if self._run.is_over:
             return False
-        # A wait without rivals has already tried to end, so an idle run need not look for its message again.
-        if not any(call.has_rivals for call in self._pending) and not self._is_busy():
+        # A wait that did not have to yield has already tried to end, so an idle run need not look for its message again.
+        if not any(call.must_yield for call in self._pending) and not self._is_busy():
             return False
 
         if not self._waits_in_progress:
             await _let_tasks_react()  # The last winner's code may cancel the other waits.
             await self._look_for_messages()
         now = time.monotonic()
-        calls = [call for call in self._pending if call.is_at_closed_gate]
+        calls = [call for call in self._pending if call.is_blocked]
         if self._waits_in_progress or any(call.sent_at is None for call in calls):
             return True  # A wait whose state is not known yet may have been ready first.
 
@@ -498,10 +495,10 @@ class Scheduler:
             return True
 
         self._last_choice = _Choice(ready_at=ready_at[first], chosen_at=now)
-        first.has_rivals = False  # Its next attempt may then end the step, instead of suspending again.
+        first.must_yield = False  # Its next attempt may then end the step, instead of suspending again.
         if first.may_wait:
             self._waits_in_progress.add(first)
-        first.open_gate()
+        first.resume()
         return True
 
     def _must_follow_other_work(self, first: AsyncCall, ready_at: dict[AsyncCall, float], now: float) -> bool:
@@ -563,27 +560,26 @@ class Scheduler:
         is_halted = self._run.is_halted
         # Each of these ends without a pending wait, and the job's code then goes on. Even a call that awaits cancellation
         # does, since it gives up when that is overdue. After a halt, the unwinding cancels it, and so must not wait for it.
-        if self._active or self._turn_giver or self._run.in_flight or (self._awaiting_cancellation and not is_halted):
+        if self._active or self._dispatcher or self._run.in_flight or (self._awaiting_cancellation and not is_halted):
             return True
         if is_halted and self.unwinding is Unwinding.NOT_BEGUN:  # No step can begin, so other work is pointless.
             return False
-        if not all(call.is_at_closed_gate for call in self._pending):  # A wait is about to resume.
+        if not all(call.is_blocked for call in self._pending):  # A wait is about to resume.
             return True
         tasks = self._working_tasks()
         if is_halted:  # Only the cleanup of the cancelled main task is left.
-            return any(task is self._main_task and not blocked_in(task) for task in tasks)
-        return bool(tasks) and self._has_patience(tasks)
+            return any(task is self._main_task and not blocking_method(task) for task in tasks)
+        return bool(tasks) and self._still_waits_for(tasks)
 
-    def _has_patience(self, tasks: list[asyncio.Task[Any]]) -> bool:
-        """Return whether the run still waits for these working tasks before it is suspended."""
+    def _still_waits_for(self, tasks: list[asyncio.Task[Any]]) -> bool:
         run = self._run
         now = time.monotonic()
         # The test helpers run one job at a time, so nothing is likely to free tasks that await a lock, event or queue.
-        if patience.in_test.get() and all(map(blocked_in, tasks)) and not self._timers():
+        if patience.in_test.get() and all(map(blocking_method, tasks)) and not self._timers():
             return now < self._last_call_at + patience.BLOCKED_IN_TEST_SECONDS
         job_timeout = load(run.delivery).policy.timeout or math.inf
         shortly_before_timeout = run.delivery.started_at + job_timeout * patience.TIMEOUT_SHARE
-        patience_ends_at = self._last_call_at + patience.after(run.unfinished_runs, patience.SECONDS)
+        patience_ends_at = self._last_call_at + patience.after(run.unfinished_task_runs, patience.SECONDS)
         return now < min(patience_ends_at, shortly_before_timeout)
 
     def _working_tasks(self) -> list[asyncio.Task[Any]]:
@@ -595,7 +591,7 @@ class Scheduler:
         if main is None:
             return []
         waiting_calls = (*self._pending, *self._awaiting_cancellation, *self._awaiting_turn)
-        excluded = {self._turn_giver, self._watcher, *(call.task for call in waiting_calls)}
+        excluded = {self._dispatcher, self._watcher, *(call.task for call in waiting_calls)}
         return [task for task in asyncio.all_tasks() - excluded if task is main or main_task_of(task) is main]
 
     async def _halt_and_unwind(self) -> None:
@@ -619,9 +615,9 @@ class Scheduler:
         run = self._run
         # A call that is pending only until the job's code is unwound has no `awaited`, and must not wake the job.
         waits = [(call.due_at - time.monotonic(), call.awaited) for call in self._pending if call.awaited]
-        if self._working_tasks():  # The run's patience has ended. An extra sleep gives those tasks another run.
-            run.suspended_with_working_tasks = True  # `afinish()` then stores that sleep's row.
-            delay = patience.after(run.unfinished_runs, patience.DELAYS)
+        if self._working_tasks():  # They have had their time. An extra sleep gives them another run.
+            run.suspended_with_working_tasks = True
+            delay = patience.after(run.unfinished_task_runs, patience.DELAYS)
             waits.append((delay, AwaitedStep(step=patience.UNFINISHED_STEP)))
         shortest_delay = min(seconds for seconds, _ in waits)
 
@@ -647,8 +643,8 @@ class Scheduler:
                 return
         # Without a main task to cancel, or if that has caught the cancellation, raise in the waits themselves.
         for call in waits_of_main_task or self._pending:
-            if call.gate is not None and not call.gate.done():  # A call whose gate is done is already resuming.
-                call.gate.set_exception(halt)
+            if call.wakeup is not None and not call.wakeup.done():  # Otherwise the call is already resuming.
+                call.wakeup.set_exception(halt)
 
     # --- the end of the run ---------------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 Copy the objects that are attached to a step's error into a value that can be stored, and rebuild them.
 
 Nothing is pickled. An object is stored as the path of its class and its attributes, and is rebuilt without its constructor.
-A stored value is a *node*: a plain value, a list or dict of nodes, or a dict whose `TAG` key gives its kind:
+A stored value is a node: a plain value, a list or dict of nodes, or a dict whose `TAG` key gives its kind:
 
     bytes, str, float   "value": Base64 for the first two, or the text of a float that JSON lacks
     class, enum         "classes", the paths of a class and its bases; for an enum also the member's "name" and "value"
@@ -13,8 +13,6 @@ A stored value is a *node*: a plain value, a list or dict of nodes, or a dict wh
 
 An object or unstored value also has "true", which says that all instances of its class are truthy. Nodes are stored data:
 add new kinds, but never change one.
-
-`with Probing()` swallows an exception of its block, so the code after such a block is the fallback.
 """
 
 from __future__ import annotations
@@ -65,17 +63,17 @@ _CLIENT: Final = re.compile(r"_*(client|conn|connection|obj|pool|request[eo]r|se
 REQUEST: Final = re.compile(r"_*(next_?)?(req|request|request_info)|_next")
 REQUEST_ATTRIBUTES: Final = frozenset({"method", "url"})
 
-_probing: Final[ContextVar[bool]] = ContextVar("pgbus_probing_error", default=False)
+_is_suppressing: Final[ContextVar[bool]] = ContextVar("pgbus_probing_error", default=False)
 
 
-class Probing:
-    """Ignores errors in a block that runs the project's code. Using an `Unstored` in it does not end the job."""
+class SuppressUserErrors:
+    """Guards a block that runs the project's code. Using an `Unstored` in it does not end the job."""
 
     def __enter__(self) -> None:
-        self._token = _probing.set(True)
+        self._token = _is_suppressing.set(True)
 
     def __exit__(self, kind: object, error: BaseException | None, frames: object) -> bool:
-        _probing.reset(self._token)
+        _is_suppressing.reset(self._token)
         return isinstance(error, Exception) and not isinstance(error, INTERRUPTS)
 
 
@@ -119,8 +117,8 @@ class Unstored:
 
     def __refuse(self, *args: Any, **kwargs: Any) -> NoReturn:
         error, job = self.__error(), scope.running_job()
-        if job is not None and job.workflow is not None and not _probing.get():
-            job.workflow.halt(error)
+        if job is not None and job.workflow is not None and not _is_suppressing.get():
+            job.workflow.halt_and_raise(error)
         raise error
 
     __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = __hash__ = __call__ = __refuse
@@ -161,7 +159,7 @@ class Snapshot:
         self._nodes_left -= 1
         if self._nodes_left < 0 or self._bytes_left <= 0:
             return self._unstored(value, "the error is too large")
-        with Probing():
+        with SuppressUserErrors():
             return self._convert(value, is_request=bool(REQUEST.fullmatch(name)))
         return self._unstored(value, "its type cannot be stored")
 
@@ -295,7 +293,7 @@ class Snapshot:
 
     def _text(self, to_text: Callable[[Any], str], value: Any) -> Any:
         """Return the node for a value's text, which is a string unless it cannot be stored as one. None after an error."""
-        with Probing():
+        with SuppressUserErrors():
             # str() and repr() can return a subclass, such as SafeString, but a node must be a plain string.
             return self._scalar(str.__str__(to_text(value)))
         return None
@@ -350,7 +348,7 @@ def rebuild(node: Any, path: str, parent: object = None) -> Any:
         return node
     if TAG not in node:  # A "self" node is written only directly in an error or its lists, so a dict needs no `parent`.
         return {key: rebuild(element, f"{path}[{key!r}]") for key, element in node.items()}
-    with Probing():
+    with SuppressUserErrors():
         match node[TAG]:
             case "self":
                 return parent
@@ -400,10 +398,10 @@ def rebuild_error(node: dict[str, Any], path: str) -> BaseException:
     error = _filled_error(node, path, node["classes"])
     if "str" not in node:
         return error
-    with Probing():
+    with SuppressUserErrors():
         if str(error) == node["str"]:
             return error
-    with Probing():  # The message depends on something that was not stored, so a subclass must supply it.
+    with SuppressUserErrors():  # The message depends on something that was not stored, so a subclass must supply it.
         kind = type(error)
         text = node["str"]
         body = {"__module__": kind.__module__, "__qualname__": kind.__qualname__, "__str__": lambda self: text}

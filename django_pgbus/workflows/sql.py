@@ -1,8 +1,8 @@
 """
 The statements that store, read and purge the steps of workflows.
 
-A run still holds its job if the job's row has a lease, and the run's `delivery` number and `claimed_at` time. That parameter
-is in microseconds. The *fence* is the check of this, together with a lock that keeps it true until the transaction ends.
+A run still holds its job if the job's row has a lease, and the run's `delivery` number and `claimed_at` time (given in
+microseconds). Writes are fenced: they check this, and take a lock that keeps it true until the transaction ends.
 """
 
 from django_pgbus.postgres import Statement

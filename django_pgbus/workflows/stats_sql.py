@@ -1,16 +1,17 @@
 """
 The read-only statements behind `stats.py`, whose classes describe the columns.
 
-Each reads one job's steps, at most `most` of them, or a bounded number of rows. A step's *position* counts from 1, in the
-order in which the job's steps started. A *wait* is the row that names the step in which a job is suspended. It counts only
-while the job still sleeps in that suspension (`IS_ASLEEP`). `OFFSET 0` keeps a subquery a lookup for each row.
+Each reads a bounded number of rows, such as `most` steps of one job. A step's position counts from 1, in the order in
+which the job's steps started. `OFFSET 0` keeps a subquery a lookup for each row.
 """
 
 from django_pgbus.postgres import Statement
 from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
 
-# Reads `limit` steps from position `start`, or the last ones if there is no such step, and the first `limit` steps that
-# the job is suspended in. octet_length() does not read a value from TOAST, so a large value costs only if it is returned.
+# Reads a page of `limit` steps from position `start`, or the last page if there is no such step. It adds the first
+# `limit` steps that the job is suspended in.
+#
+# octet_length() does not read a value from TOAST, so a large value costs only if it is returned.
 #
 # A gather's value is never returned: a child's result may contain secrets that only the child's task declares.
 PAGE = Statement(
@@ -98,8 +99,11 @@ WAITING_KINDS = Statement(
 
 PARENT = Statement(sql="SELECT job_id FROM pgbus_steps WHERE batch_id = %(batch)s::bigint LIMIT 1")
 
-# Counts the newest `limit` + 1 waits by kind, and as many unread messages, starting with those that expire first. A wait
-# whose job has moved on has no kind. Keys that start with `reserved` carry the wake-ups of gathers, not users' messages.
+# Counts suspended jobs by the kind of their step, and unread messages.
+#
+# It reads the newest `limit` + 1 waits. One whose job is no longer asleep gets no kind, so it is in none of the three
+# counts. It reads as many messages, starting with those that expire first. Keys that start with `reserved` are not
+# users' messages, but wake the parents of gathers.
 COUNTS = Statement(
     sql=f"""
     WITH waits AS MATERIALIZED (
@@ -129,8 +133,10 @@ COUNTS = Statement(
     """
 )
 
-# Counts what cancelling these jobs would cut short. A batch has already counted its dead letters. Only a payload tells
-# whether links follow a job (see `links.py`), so payloads are read until their stored sizes add up to `max_bytes`.
+# Counts what cancelling these jobs would cut short (see `stats.AtStake`).
+#
+# A dead letter is no member here, because its batch has already counted it. Only a payload tells whether links follow a
+# job, so payloads are read until their stored sizes add up to `max_bytes`. The other jobs are marked `unread`.
 AT_STAKE = Statement(
     sql="""
     WITH job AS MATERIALIZED (
@@ -161,8 +167,10 @@ AT_STAKE = Statement(
     """
 )
 
-# Counts the other parked jobs that cancelling these jobs would cancel too, in one queue or, for NULL, in all. The count is
-# a lower bound if the walk through their gathers reaches `limit` jobs. Sorting would keep PostgreSQL from stopping there.
+# Counts the parked descendants of these jobs, which cancelling them would cancel too, in one queue or, for NULL, in all.
+#
+# The count is a lower bound if the walk through their gathers reaches `limit` jobs. There is no ORDER BY, because it
+# would keep PostgreSQL from stopping there.
 PARKED_DESCENDANTS = Statement(
     sql="""
     WITH RECURSIVE family (id, parked_in) AS (

@@ -2,10 +2,7 @@
 Run a function as a step of a workflow, and store its value.
 
 A value is stored at once. An error is stored only if the workflow catches it and goes on, since a retry must otherwise call
-the function again. A step can also *halt* the run, which ends it even if the job's code catches the error, or *postpone* it,
-which halts it at its next step. `run.halt()` always raises, and `run.check()` raises if the run must end. A database error
-inside `run.bookkeeping()` halts the run. The code gets the steps' values and errors in the same order in every run, and
-each one's place in that order is its *turn*. `@in_order` and `run.call()` wait for it.
+the function again.
 """
 
 from __future__ import annotations
@@ -47,7 +44,7 @@ from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.outages import until_stored, with_reconnects
-from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
+from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_replay_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 
@@ -58,7 +55,7 @@ _ENQUEUE_RESULTS: Final = (TaskResult, ChainResult)
 _WRITE_COMMANDS: Final = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
 
 
-@in_order
+@in_replay_order
 def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attempts: int | None = None) -> T:
     """
     Call `func` and store its value, or return the value that an earlier run of this job stored under `name`.
@@ -85,7 +82,7 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attem
         stored = run.begin(name, "step")
         if stored is None:
             if max_attempts is not None:
-                retries.await_backoff(run, name)
+                retries.suspend_during_backoff(run, name)
             try:
                 with _inside_step(name):
                     stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
@@ -122,7 +119,7 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
         if (stored := run.begin(name, "step")) is not None:
             return stored
         if max_attempts is not None:
-            retries.await_backoff(run, name)
+            retries.suspend_during_backoff(run, name)
         try:
             with _inside_step(name):
                 if atomic:
@@ -140,9 +137,8 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
             raise
 
     async def attempt(call: AsyncCall) -> Any:
-        # A thread cannot be cancelled, so shielded() waits for it, and notes a cancellation in `call.cancelled`. It gives
-        # up only if the worker stops the job for a timeout, a lost lease or a shutdown.
-        result = await call.shielded(sync_to_async(start_in_thread)())
+        # A thread cannot be cancelled, so wait for it, unless the worker stops the job.
+        result = await call.await_to_end(sync_to_async(start_in_thread)())
         if isinstance(result, Checkpoint):
             return _return_or_raise(result)
         if call.cancelled is not None:  # The awaitable has not been awaited, so the step can still be cancelled.
@@ -151,12 +147,12 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
             with _inside_step(name):
                 value = await _await_complete_value(run, result)
             # The work is done, so its value is stored even if the worker is stopping the job.
-            stored = await call.shielded(sync_to_async(_store)(run, name, value), even_if_stopped=True)
+            stored = await call.await_to_end(sync_to_async(_store)(run, name, value), even_if_stopped=True)
         except Exception as error:
             if max_attempts is None:
                 _handle_error(run, name, error, max_attempts=None)
             else:  # Counting the attempt queries the database, which needs a thread.
-                await call.shielded(sync_to_async(_handle_error)(run, name, error, max_attempts))
+                await call.await_to_end(sync_to_async(_handle_error)(run, name, error, max_attempts))
             raise
         return _return_or_raise(stored)
 
@@ -214,7 +210,7 @@ def _inside_step(name: str) -> Iterator[None]:
 
 def _handle_error(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
     """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
-    run.has_failed_step = True  # This keeps the job's log, even if the job succeeds in the end.
+    run.has_failed_step = True
     JobCredentials.of(run.delivery).add_error(error)
     if isinstance(error, WorkflowError):  # A mistake in the code repeats by itself, so it need not be stored.
         return
@@ -224,8 +220,8 @@ def _handle_error(run: WorkflowRun, name: str, error: Exception, max_attempts: i
         run.postpone(error)
         return
     if max_attempts is not None:
-        with run.bookkeeping():
-            retries.retry_later(run, name, error, max_attempts)  # This returns only if no attempt is to follow.
+        with run.halt_on_database_error():
+            retries.suspend_if_retryable(run, name, error, max_attempts)
     run.before_next_step(partial(_store_failure, run, name, error))
 
 
@@ -246,7 +242,7 @@ async def _await_complete_value(run: WorkflowRun, result: Awaitable[T]) -> T:
     # A higher count means that the task was cancelled during the step. If `_must_cancel` is set, asyncio has yet to raise
     # CancelledError, so the value is complete. Otherwise the step has caught that error.
     if task.cancelling() > requests_before and not getattr(task, "_must_cancel", False):
-        run.check()  # This passes after a cancellation by the job's own code, so that value is kept.
+        run.raise_if_must_end()  # A cancellation by the job's own code raises nothing, so that value is kept.
     return value
 
 
@@ -265,7 +261,7 @@ def _return_or_raise(stored: Checkpoint) -> Any:
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store a step's value. Keep trying while the database is down, because the next run would repeat the function."""
     # If storing fails for good, the attempt counts, because the retry repeats the function's effects.
-    with run.bookkeeping(may_retry_uncounted=False):
+    with run.halt_on_database_error(may_retry_uncounted=False):
         write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
         return until_stored(write, run.delivery, lambda: run.is_stopped_for_good)
 
@@ -311,7 +307,7 @@ def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str =
     # The same applies if the function has caught the job's timeout. That is raised in the job's own thread, so a step in
     # another thread may still store its value.
     if run.delivery.thread == threading.get_ident() and (job_scope := scope.thread_state.scope) and job_scope.stopped:
-        run.check()
+        run.raise_if_must_end()
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
@@ -325,7 +321,7 @@ def _refuse_value(run: WorkflowRun, name: str, reason: str, *, cause: Exception 
     """Dead-letter the job even if it catches the error, because every later run would repeat the step's effects."""
     error = WorkflowError(f"The value of the step {name!r} cannot be stored, so the job is not retried. {reason}")
     error.__cause__ = cause
-    run.halt(error)
+    run.halt_and_raise(error)
 
 
 # --- atomic steps -----------------------------------------------------------------------------------
@@ -354,13 +350,12 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
             if stored is not None and _was_committed(run, name, error):
                 return stored
             if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
-                run.check()
+                run.raise_if_must_end()
                 continue
             # A temporary error of BEGIN, COMMIT or storing the step is not the function's fault, so the workflow must not
-            # catch it and go on. Raising it inside bookkeeping() halts the run. Any other error, such as that of a
-            # deferred constraint, is raised as the step's own.
+            # catch it and go on. Any other error, such as that of a deferred constraint, is raised as the step's own.
             if not is_in_function and is_temporary(error):
-                with run.bookkeeping():
+                with run.halt_on_database_error():
                     raise
             raise
         else:
@@ -373,14 +368,14 @@ def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     try:
         stored = with_reconnects(partial(run.reload, name))
     except Error:
-        run.halt(error)
+        run.halt_and_raise(error)
     if stored is not None:  # Replays will return the stored value, so this run must too, and only reports the error.
         report_error(f"commit of a step of {run.delivery.task}", masked(error, run.delivery))
         return True
     if is_connection_loss(error):
         # The server may still be committing, so the job must not carry on as if the step had failed. The next run sees
         # the outcome, because requeueing the job waits for that transaction.
-        run.halt(error)
+        run.halt_and_raise(error)
     return False
 
 

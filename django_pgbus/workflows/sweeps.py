@@ -34,7 +34,6 @@ class OrphanedSteps:
     """Finds steps whose job was deleted manually, or just before a crash."""
 
     def __init__(self) -> None:
-        # The walk pages through job ids from 0. It slows down while nothing writes to these tables.
         self._walk = Walk(0, ("steps", "archive", *JOB_TABLES))
 
     def purge(self) -> int:
@@ -44,7 +43,6 @@ class OrphanedSteps:
         Locks: compensations (skipping), steps (skipping), workflow_waits (skipping).
         """
         jobs = []
-        # Each run reads one page, from where the last ended. The walk may yield none while its tables are unchanged.
         for after in self._walk.pages(1):
             jobs = sql.JOBS_WITH_STEPS.rows(after=after, limit=JOBS_PER_PAGE)
             self._walk.move_past(sorted(job.id for job in jobs), JOBS_PER_PAGE)
@@ -69,8 +67,6 @@ class ChildCanceller(BatchWalker):
         return count
 
 
-# After its name, a sweep has its interval in seconds, its function, and the row count at which it runs again at once. It
-# is skipped while the SQL condition that `needs` names is false. One that `resumes` continues where its last run stopped.
 SWEEPS: Final = (
     Sweep("wake workflows", 5, waking.wake_missed, waking.SPARE_WAITS, needs="unchecked_waits"),
     Sweep("cancel orphaned children", 60, ChildCanceller().sweep, needs="batches"),

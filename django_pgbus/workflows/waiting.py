@@ -1,12 +1,11 @@
 """
 Suspend a workflow until a time has passed or a message arrives.
 
-Such a step is stored as waiting, and each later run checks whether it can end. `run.suspend()` never returns. The suspended
-job also has a *wait*, the row through which a message wakes it. A receive notes its tenant in its step, so that another
-tenant's messages do not wake the job.
+Such a step is stored as waiting, and each later run checks whether it can end. A receive notes its tenant in its step, so
+that another tenant's messages do not wake the job.
 
-In async code, a step can have *rivals*: concurrent steps that may have been able to end earlier. It must then suspend even
-if it could end. The scheduler in `scheduling.py` catches that, and calls the function again when this step is next.
+In async code, a concurrent step may have been able to end earlier. A step then suspends even if it could end. The
+scheduler in `scheduling.py` catches that, and calls the function again when this step is next.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from django_pgbus.workflows.run import (
     WorkflowRun,
     current_run,
     decode,
-    in_order,
+    in_replay_order,
     in_thread,
     require_name,
 )
@@ -48,7 +47,7 @@ class _NoDefault:
 _NO_DEFAULT: Final = _NoDefault()
 
 
-@in_order
+@in_replay_order
 def sleep(name: str, duration: float | timedelta | datetime) -> None:
     """
     Suspend the job for `duration` (seconds or a timedelta), or until an aware datetime. It holds no thread meanwhile.
@@ -61,20 +60,20 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     earlier = run.begin(name, "sleep")
     # The time of the claim stands in for now, because due times follow the database's clock and not this host's.
     has_passed = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
-    # `current_call` is set in async code. A sleep there may have rivals, so it is always stored as waiting first.
+    # In async code, another wait may have to end first, so a sleep is always stored as waiting at first.
     initial_state = DONE if has_passed and current_call.get() is None else WAITING
-    with run.bookkeeping():
+    with run.halt_on_database_error():
         step = earlier or run.write(name, state=initial_state, due=due)
         if step.state != WAITING:
             return
-        if not _is_due(step) or _has_rivals():
-            run.suspend(step.remaining, step=name)
+        if not _is_due(step) or _must_yield_to_other_waits():
+            run.raise_suspension(step.remaining, step=name)
         run.write(name, state=DONE)
         if earlier:  # An earlier run may have been suspended here, and have left its wait behind.
             mailbox.end_wait(run.delivery)
 
 
-@in_order
+@in_replay_order
 def receive(
     name: str, /, *, key: str, timeout: float | timedelta | datetime | None = None, default: Any = _NO_DEFAULT
 ) -> Any:
@@ -88,19 +87,19 @@ def receive(
     due = None if timeout is None else checked_time(timeout, "timeout")
     run = current_run("receive")
     step = run.begin(name, "receive")
-    with run.bookkeeping():
-        if (step is None or step.state == WAITING) and _has_rivals():
-            # A rival may have to end first, so take no message yet. Only store that the step waits, if it is new or if a
-            # deploy has changed its key or added a timeout.
+    with run.halt_on_database_error():
+        if (step is None or step.state == WAITING) and _must_yield_to_other_waits():
+            # Another wait may have to end first, so take no message yet. Only store that the step waits, if it is new or
+            # if a deploy has changed its key or added a timeout.
             if step is None or step.key != key or (due is not None and step.due_at is None):
                 step = run.write(name, state=WAITING, key=key, due=due)
             mailbox.note_tenant(run.delivery.id, key, _tenant(run))
-            run.suspend(step.remaining, key, step=name)
+            run.raise_suspension(step.remaining, key, step=name)
         # If the timeout has passed meanwhile, the next pass looks for a message once more, and then stores the timeout.
         while step is None or step.state == WAITING:
             step = retrying(partial(_take_message, run, name, key, due, step))
             if step.state == WAITING and not _is_due(step):
-                run.suspend(step.remaining, key, step=name)
+                run.raise_suspension(step.remaining, key, step=name)
     if step.state != TIMED_OUT:
         return decode(step)
     if default is _NO_DEFAULT:
@@ -141,7 +140,7 @@ def _take_message(
     is_late = earlier is not None and _is_due(earlier)
     tenant = _tenant(run)
     with transaction.atomic(using=database()), idle_timeout():
-        run.fence()
+        run.lock_job_or_raise()
         if (value := mailbox.take(key, tenant, job=run.delivery.id)) is not None:
             _require_room(run, name, value)
             step = run.write(name, value=value, key=key, due=due)
@@ -166,11 +165,11 @@ def _require_room(run: WorkflowRun, name: str, value: str) -> None:
     try:
         run.encode(name, payload.decode_result(value))
     except InvalidPayload as error:
-        run.halt(WorkflowError(f"The step {name!r} cannot store its message. {error}"))
+        run.halt_and_raise(WorkflowError(f"The step {name!r} cannot store its message. {error}"))
 
 
-def _has_rivals() -> bool:
-    return (call := current_call.get()) is not None and call.has_rivals
+def _must_yield_to_other_waits() -> bool:
+    return (call := current_call.get()) is not None and call.must_yield
 
 
 def _is_due(step: Checkpoint) -> bool:

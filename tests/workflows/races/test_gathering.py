@@ -57,7 +57,7 @@ def test_the_last_child_ends_after_the_parent_has_gone_to_sleep(other):
 
 
 def test_the_last_child_ends_before_the_parent_goes_to_sleep(other):
-    with before(WorkflowRun, "suspend", lambda: other.do(end_the_child)):
+    with before(WorkflowRun, "raise_suspension", lambda: other.do(end_the_child)):
         job = start([echo])
     assert finished(job) == [7]
 
@@ -65,7 +65,7 @@ def test_the_last_child_ends_before_the_parent_goes_to_sleep(other):
 def test_the_last_child_ends_after_the_parent_has_checked_again(other):
     job = start([echo])
     lifecycle.run_now([int(job.id)])
-    with before(WorkflowRun, "suspend", lambda: other.do(end_the_child)):
+    with before(WorkflowRun, "raise_suspension", lambda: other.do(end_the_child)):
         run("default")
     assert (state_of(job), finished(job)) == ({"succeeded"}, [7])
 
@@ -77,7 +77,7 @@ def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
         other.open()
         assert other.do(finish.finish_batches, [Batch.objects.get().id]) == 1
 
-    with before(WorkflowRun, "suspend", finish_without_committing):
+    with before(WorkflowRun, "raise_suspension", finish_without_committing):
         job = start([echo])
     assert state_of(job) == {"delayed"}
     other.commit()
@@ -85,7 +85,7 @@ def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
 
 
 def test_a_cancel_during_the_enqueueing_rolls_the_children_back(other):
-    with before(children, "lock_parent", lambda: other.do(cancel, parent_id())):
+    with before(children, "lock_and_read_cancel_request", lambda: other.do(cancel, parent_id())):
         job = start([echo])
     assert state_of(job) == {"discarded"}
     assert (Message.objects.count(), Batch.objects.count(), StoredStep.objects.count()) == (0, 0, 0)
@@ -100,7 +100,7 @@ def test_a_cancel_just_before_the_commit_waits_and_finds_the_children(other):
 
     with (
         before(WorkflowRun, "write", begin_cancel),
-        before(WorkflowRun, "suspend", lambda: cancelling[0].result(TIMEOUT_SECONDS)),
+        before(WorkflowRun, "raise_suspension", lambda: cancelling[0].result(TIMEOUT_SECONDS)),
     ):
         job = start([echo])
     assert cancelling[1]
@@ -112,7 +112,7 @@ def test_a_superseded_run_enqueues_no_children(other):
         other.do(lifecycle.hand_back_running, [parent_id()])
         other.do(lifecycle.pause_queue, "default")
 
-    with before(WorkflowRun, "fence", supersede):
+    with before(WorkflowRun, "lock_job_or_raise", supersede):
         job = start([echo])
     assert (Message.objects.count(), Batch.objects.count()) == (1, 0)
     lifecycle.resume_queue("default")
