@@ -1,8 +1,8 @@
 """
 Count the members of batches.
 
-A transaction that enqueues or ends members inserts a *count row* into `pgbus_batch_counts`, so it never waits for the
-batch's row. To *fold* is to add a batch's count rows to the totals in its own row, and to delete them.
+A transaction that enqueues or ends members inserts a row into `pgbus_batch_counts`, so it never waits for the batch's
+row. `fold()` later adds those rows to the totals in the batch's row, and deletes them.
 """
 
 from __future__ import annotations

@@ -60,9 +60,8 @@ COUNT_ONE = Statement(
     """
 )
 
-# Delete a batch's placeholder: a delayed dummy job that keeps the batch from finishing until its on_commit hooks, which may
-# add more jobs, have run (see tasks/batching/hooks.py). Does nothing if the placeholder has already become due and moved to
-# its queue. The placeholder was counted as a member, so the statement takes it out of the batch's total again.
+# Delete the delayed job that keeps a batch from finishing until its on_commit hooks have run (see `context.py`), and take
+# it out of the batch's total. Does nothing if that job has already become due and moved to its queue.
 DELETE_PLACEHOLDER = Statement(
     sql="""
     WITH deleted AS (
@@ -95,7 +94,7 @@ MEMBER_TOTALS = Statement(
                coalesce(sum(one.failed), 0)::bigint AS failed,
                count(*) AS rows
         FROM pgbus_batch_counts AS one
-        WHERE one.batch_id BETWEEN batch.id AND batch.id -- with `=`, the planner might scan the whole table
+        WHERE one.batch_id BETWEEN batch.id AND batch.id
     ) AS counted
     WHERE batch.id = ANY (%(ids)s::bigint[])
     ORDER BY batch.id
@@ -131,8 +130,6 @@ FOLD = Statement(
         WHERE counted.ctid = ANY (ARRAY(
             SELECT one.ctid
             FROM pgbus_batch_counts AS one
-            -- BETWEEN makes the planner use the (batch_id, id) index. With `=`, it would reduce the ORDER BY to `id` and
-            -- might scan the whole primary key.
             WHERE one.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY one.batch_id, one.id
             LIMIT %(limit)s::int

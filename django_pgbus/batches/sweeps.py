@@ -1,9 +1,4 @@
-"""
-Finish the batches that a crash left open, and delete old batches. Each call handles a limited number.
-
-A `Walk` remembers the id at which a sweep stopped, and lets it rest while the named tables do not change. It starts at 0,
-which is below every id.
-"""
+"""Finish the batches that a crash left open, and delete old batches. Each call handles a limited number."""
 
 from __future__ import annotations
 
@@ -28,7 +23,7 @@ class BatchWalker:
         self._walk = Walk(0, ("batches", "batch_counts", "steps", *JOB_TABLES))
 
     def pages(self) -> Iterator[list[int]]:
-        """Yield up to `MAX_PAGES` lists of batch ids. While the walk rests, most runs get none."""
+        """Yield up to `MAX_PAGES` lists of batch ids. While the tables do not change, most runs get none."""
         for after in self._walk.pages(MAX_PAGES):
             ids = counts.unfinished(after, IDS_PER_PAGE)
             self._walk.move_past(ids, IDS_PER_PAGE)
@@ -72,8 +67,6 @@ class OrphanedCounts:
         return count
 
 
-# The numbers are the seconds between runs. A sweep that is given `MAX_ROWS` runs again at once if it has deleted that many.
-# `needs="batches"` skips a sweep while no batch is unfinished.
 SWEEPS: Final = (
     Sweep("finish batches", 5, BatchFinisher().sweep, needs="batches"),
     Sweep("purge batches", 120, purge_batches, MAX_ROWS, resumes=True),
