@@ -1,10 +1,9 @@
 """
 The statements of circuit breakers.
 
-A row of `pgbus_breakers` counts a key's consecutive failures, and is deleted by a success. While the breaker is open
-(`opened_at`), the key's jobs are parked until `next_at`. One of them, the *timer*, is due then and wakes a worker, which
-*offers* a job as the probe by moving it to its queue. From the probe's claim, `next_at` is its start. It keeps its *turn*
-for `at_most` seconds, which is also the longest wait between two probes.
+A row of `pgbus_breakers` counts a key's consecutive failures, and is deleted by a success. While the breaker is open, the
+key's jobs are parked until `next_at`. One of them (`timer_id`) is due then and wakes a worker, which moves a job to its
+queue as the probe. From the probe's claim, `next_at` is its start, and no other probe starts for `at_most` seconds.
 
 `waits_for || ''` hides the column from its indexes, so that the planner looks a job up by its id. `OFFSET 0` and
 `LIMIT (SELECT ...)` also only steer the planner. A job with a breaker stores its `constraints` as
@@ -25,9 +24,11 @@ _PACED_BY = f"""(
 # If `at_most` is NULL, the current wait is the best known bound.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
-# The seconds for which the probe keeps its turn, provided that it still has its lease or waits for a rate limit. The value
-# is not positive if there is no probe, or if its time is up. `_NEXT_IN` is normally minus the seconds since the probe's
-# start. It is positive if another job's TryLater has moved `next_at` into the future, and `least()` leaves that out.
+# The seconds for which the probe holds up other probes, provided that it still has its lease or waits for a rate limit.
+# The value is not positive if there is no probe, or if its time is up.
+#
+# `_NEXT_IN` is normally minus the seconds since the probe's start. It is positive if another job's TryLater has moved
+# `next_at` into the future, and `least()` leaves that out.
 _PROBE_LEFT = f"""CASE WHEN EXISTS (
     SELECT FROM pgbus_messages AS message
     WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL

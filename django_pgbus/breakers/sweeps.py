@@ -23,5 +23,4 @@ def delete_idle(bookmark: Bookmark | None = None) -> int:
     return len(deleted_rows)
 
 
-# The sweep runs every 300 seconds while the table has rows, and again at once if it has deleted `MAX_ROWS`.
 SWEEPS: Final = (Sweep("delete idle breakers", 300, delete_idle, MAX_ROWS, needs="breakers", resumes=True),)
