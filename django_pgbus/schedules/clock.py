@@ -1,8 +1,8 @@
 """
 Find and rewind schedules that wait too long, because their next slot was computed while the clock was ahead.
 
-Such a schedule is *ahead*: it is due later than the next slot of its timing. To *rewind* it is to move it back to its first
-slot that has not been fired. Test helpers pass `now` to replace the database's clock.
+Such a schedule is due later than the next slot of its timing. It is moved back to its first slot that has not been fired.
+Test helpers pass `now` to replace the database's clock.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ MAX_LEASE_DISAGREEMENT: Final = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ahead:
-    """Schedules that are ahead and have the same timing and due time. `name` is that of one of them."""
+    """Schedules that are due too late, with the same timing and due time. `name` is that of one of them."""
 
     ids: list[int]
     name: str

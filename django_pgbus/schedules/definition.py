@@ -1,9 +1,4 @@
-"""
-A schedule as a user declares it, validated before any SQL.
-
-A *sender* is a function that enqueues a schedule's jobs in place of a task backend. Only the support for Celery has one
-(`contrib/celery/schedules.py`). It sends the entries of `beat_schedule` through Celery, if CELERY_BEAT is set.
-"""
+"""A schedule as a user declares it, validated before any SQL."""
 
 from __future__ import annotations
 
@@ -36,7 +31,7 @@ class Target:
     """
     The task that a schedule enqueues. An option is None where the task's own value applies.
 
-    `backend` is an alias in TASKS, or "Celery beat" for a schedule that has a sender.
+    `backend` is an alias in TASKS, or "Celery beat" for an entry of `beat_schedule`, which is sent through Celery.
     """
 
     path: str
@@ -67,7 +62,7 @@ class Target:
         return find_task(self.path)
 
     def sender(self) -> Callable[[Definition, datetime], AnyTaskResult | None] | None:
-        """Return the sender that `backend` names, or None for an ordinary task. A sender is called once for each slot."""
+        """Return the function that enqueues each slot through Celery, or None for an ordinary task."""
         if not self.backend:
             return None
         modules = features.modules("schedules")
@@ -128,7 +123,7 @@ def check_task(task: object) -> None:
         )
     if task.run_after is not None:
         raise InvalidSchedule("A scheduled task runs at its slots. Remove run_after from using().", field="task")
-    # `overridden` names the pgbus options that using() has changed. A schedule stores only a backend, queue and priority.
+    # A schedule stores only a backend, queue and priority.
     if overridden := getattr(task, "overridden", ()):
         raise InvalidSchedule(
             f"A schedule does not store {overridden[0]}. Remove it from using(), and pass it to @task instead.",

@@ -1,7 +1,7 @@
 """
 Write the schedules in this process's code to the table, while workers with other code may be running.
 
-The schedules in a project's code form a *version*, identified by a hash of their definitions. Workers renew their version
+The schedules in a project's code form a version, identified by a hash of their definitions. Workers renew their version
 like a lease, and each row lists the versions that declare it as it is stored. That gives three rules:
 
 - A worker fires only the rows that list its version. A schedule therefore stops when the last worker that has it stops.
@@ -130,8 +130,8 @@ class CodeVersion:
         if row.definition == definition:  # Workers of all these versions may fire the row.
             declared_by = sorted({self.fingerprint, *(version.fingerprint for version in versions)})
         elif any(version.is_alive or not may_roll_back for version in newer_versions):
-            # The newer definition stays. If its lease has expired (not `is_renewed`), it stays only for one lease after a
-            # reconnect or PostgreSQL's start, because its workers could not renew it during the outage.
+            # The newer definition stays. If its lease has expired, it stays only for one lease after a reconnect or
+            # PostgreSQL's start, because its workers could not renew it during the outage.
             if not any(version.is_renewed for version in newer_versions):
                 self.awaits_roll_back = True
             return

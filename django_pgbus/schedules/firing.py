@@ -6,9 +6,6 @@ locked rows, and a crash rolls everything back, so each slot is enqueued exactly
 
 Schedules of the same task are enqueued together in one savepoint. If that fails, each is tried in its own savepoint, so a
 broken schedule stops no other. It keeps its slot and is tried again later.
-
-A due slot that gets no job is recorded as a *skip*, with its reason. A schedule's *history* lists the periods in which it
-has fired, so that no slot repeats after the clock has moved back.
 """
 
 from __future__ import annotations
@@ -70,14 +67,14 @@ class Fired:
 
 
 @dataclass(slots=True)
-class _Due:
+class _DueSchedule:
     """A locked schedule with due slots."""
 
     stored: StoredSchedule
     slots: DueSlots
-    history: History  # It already counts `slots` as fired, and is stored only if the schedule advances.
+    history: History  # the fired periods, including `slots`; stored only if the schedule advances
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    # `_enqueue()` sets one outcome for each of `to_enqueue`.
+    # `_enqueue_or_postpone()` sets one outcome for each of `to_enqueue`.
     outcomes: list[ResultOrError | None] = field(default_factory=list)
 
     @property
@@ -90,7 +87,7 @@ class _Due:
         return self.slots.to_enqueue[:1]  # The jobs of later slots would overlap with the first one's.
 
     def new_jobs(self) -> Iterator[tuple[datetime, AnyTaskResult]]:
-        """Yield (slot, result). A slot has no job if a rule has refused it, or if Celery sent it and stored none (None)."""
+        """Yield (slot, result), except for a slot that a rule has refused, or for which Celery stored no job."""
         for slot, outcome in zip(self.to_enqueue, self.outcomes, strict=True):
             if outcome is not None and not isinstance(outcome, Exception):
                 yield slot, outcome
@@ -127,7 +124,7 @@ class Firer:
                 return Fired()
             if not is_nested:
                 set_lock_timeout(BATCH_LOCK_TIMEOUT)
-            batch = _Batch(from_microseconds(rows[0].now), may_set_lock_timeout=not is_nested)
+            batch = _FiringBatch(from_microseconds(rows[0].now), may_set_lock_timeout=not is_nested)
             batch.fire([store.read_row(row) for row in rows])
             # Signal receivers may have added on_commit hooks. One that fails must not skip those of other schedules.
             isolate_commit_hooks(connection, _report_hook_failure)
@@ -141,7 +138,7 @@ class Firer:
         return list(self._excluded_until)
 
 
-class _Batch:
+class _FiringBatch:
     """The work of one transaction: enqueue the jobs of the locked schedules and store their next slots."""
 
     def __init__(self, now: datetime, *, may_set_lock_timeout: bool) -> None:
@@ -152,10 +149,10 @@ class _Batch:
         self._signals: list[tuple[signals.Signal, dict[str, object]]] = []
 
     def fire(self, schedules: Sequence[StoredSchedule]) -> None:
-        fired_schedules: list[_Due] = []
+        fired_schedules: list[_DueSchedule] = []
         for target, group in self._plan(schedules).items():
-            if (task := self._load(target, [due.stored for due in group])) is not None:
-                fired_schedules += self._enqueue(task, group)
+            if (task := self._load_or_record_error(target, [due.stored for due in group])) is not None:
+                fired_schedules += self._enqueue_or_postpone(task, group)
         if fired_schedules:
             self._advance(fired_schedules)
 
@@ -163,9 +160,9 @@ class _Batch:
         for signal, arguments in self._signals:
             signal.send_robust(sender=None, **arguments)
 
-    def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
+    def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_DueSchedule]]:
         unfinished_job_ids = jobs.refresh_tracking(schedules)
-        groups: dict[Target, list[_Due]] = defaultdict(list)
+        groups: dict[Target, list[_DueSchedule]] = defaultdict(list)
         job_count = 0
         deadline = time.monotonic() + MAX_PLANNING_SECONDS
         for stored in schedules:
@@ -176,13 +173,13 @@ class _Batch:
             except Exception as error:  # The row was edited by hand, or this host lacks its time zone.
                 self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR)
                 continue
-            groups[definition.target].append(_Due(stored, slots, history, unfinished_job_ids.get(stored.id)))
+            groups[definition.target].append(_DueSchedule(stored, slots, history, unfinished_job_ids.get(stored.id)))
             job_count += len(slots.to_enqueue)
             if job_count >= MAX_JOBS or time.monotonic() >= deadline:
                 break  # The other schedules stay due, for the next transaction.
         return groups
 
-    def _load(self, target: Target, schedules: Sequence[StoredSchedule]) -> AnyTask | None:
+    def _load_or_record_error(self, target: Target, schedules: Sequence[StoredSchedule]) -> AnyTask | None:
         try:
             task = target.find()
         except (Exception, SystemExit) as error:
@@ -197,7 +194,7 @@ class _Batch:
             self._record_error(schedules, error, retry_at=self._now + RETRY_AFTER_ERROR)
             return None
 
-    def _enqueue(self, task: AnyTask, group: list[_Due]) -> list[_Due]:
+    def _enqueue_or_postpone(self, task: AnyTask, group: list[_DueSchedule]) -> list[_DueSchedule]:
         """Return the schedules that may advance to their next slot. The others are postponed."""
         slots = [(due.stored.definition, slot) for due in group for slot in due.to_enqueue]
         if not slots:
@@ -217,7 +214,7 @@ class _Batch:
                 # Shorten the lock timeout for the rest of the batch: many schedules may be blocked by the same transaction.
                 set_lock_timeout(ITEM_LOCK_TIMEOUT)
             if len(group) > 1:
-                return [fired for due in group for fired in self._enqueue(task, [due])]
+                return [fired for due in group for fired in self._enqueue_or_postpone(task, [due])]
             self._postpone(task, group[0].stored, error)
             return []
         for due in group:
@@ -232,8 +229,9 @@ class _Batch:
         else:
             self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR, scrub=_scrubber(task, stored))
 
-    def _advance(self, fired_schedules: Sequence[_Due]) -> None:
-        # One statement updates all schedules, from one array for each column. None keeps the stored value.
+    def _advance(self, fired_schedules: Sequence[_DueSchedule]) -> None:
+        """Store each schedule's next slot, last job, history and skipped slots, with one statement for all."""
+        # One list for each column. None keeps the stored value.
         last_slots: list[str | None] = []
         last_job_ids: list[str | None] = []
         skip_records: list[str | None] = []
@@ -259,8 +257,8 @@ class _Batch:
         )
         jobs.track(new_jobs)
 
-    def _record_skips(self, due: _Due) -> str | None:
-        """Queue a signal for each new skip. Return the new value of the `skips` column, or None if it stays."""
+    def _record_skips(self, due: _DueSchedule) -> str | None:
+        """Queue signals for the slots that got no job. Return the new value of the `skips` column, or None if it stays."""
         # Merge the new skips among themselves first, so that consecutive slots with one reason send one signal.
         newest_first = merge_skips([], _skips_of(due))
         if not newest_first:
@@ -298,7 +296,11 @@ class _Batch:
 
 
 def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
-    """Return the due slots of a schedule, without those that it fired while the clock was wrong."""
+    """
+    Return the due slots of a schedule, without those that it has already fired.
+
+    Fired slots are due again only after a wrong clock. The history then has a period that overlaps the due slots.
+    """
     definition = stored.definition
     timing = definition.timing
     first_slot = stored.next_slot
@@ -319,8 +321,12 @@ def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
     return replace(slots, missed=slots.missed or missed_before_period, next_slot=next_slot)
 
 
-def _skips_of(due: _Due) -> list[Skip]:
-    """Return the skips oldest first. Each names the job before it, so that skips with a job between them stay apart."""
+def _skips_of(due: _DueSchedule) -> list[Skip]:
+    """
+    Return the due slots that got no job, with the reason, oldest first.
+
+    Each names the job before it, so that two skips are not merged if a job was enqueued between them.
+    """
     last_job_id = due.stored.last_job_id
     skips = []
 

@@ -4,7 +4,7 @@ Remember which slots (run times) a schedule has fired, so that a wrong clock nei
 The history is a list of periods in which every slot was fired. An outage, a pause or a jump of the clock starts a new
 period. After the clock has moved back, the schedule continues at the first slot that is in no period.
 
-The history also lists the schedule's most recent jobs, its *runs*. The `history` column has times in microseconds:
+The history also lists the schedule's most recent jobs. The `history` column has times in microseconds:
 
     {"periods": [[first, last], ...], "last_job_id": 17, "runs": [[job id, slot, is manual], ...]}
 

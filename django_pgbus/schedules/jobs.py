@@ -60,7 +60,7 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
     that a Celery beat entry got no job, as when its slot is later than Celery's deadline.
     """
     first_definition, _ = slots[0]  # All these schedules have the same target.
-    if send := first_definition.target.sender():  # The entries of `beat_schedule` are sent through Celery.
+    if send := first_definition.target.sender():
         return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
     calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
     times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]

@@ -1,9 +1,8 @@
 """
 The loop that enqueues scheduled jobs. It has its own thread and connection, so slow maintenance does not delay them.
 
-It also *syncs*: it writes the @recurring schedules of this process's code to the table, and renews the record that this
-code is running (`deploys.py`). To *roll back* is to overwrite a schedule that newer code wrote, once that code has stopped.
-A *clock check* moves back the schedules whose next slot was computed while the database's clock was ahead (`clock.py`).
+It also writes the @recurring schedules of this process's code to the table (`deploys.py`), and moves back the schedules
+whose next slot was computed while the database's clock was ahead (`clock.py`).
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ class Scheduler(ConnectedLoop):
         self._next_sync = 0.0
         self._next_clock_check = math.inf  # The first check follows the first connection.
         self._next_full_clock_check = 0.0
-        self._may_roll_back_at = 0.0
+        self._may_roll_back_at = 0.0  # from when it may overwrite the schedules of newer code that has stopped
 
         self._has_connected = False
         self._previous_database_time: datetime | None = None

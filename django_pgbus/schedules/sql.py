@@ -4,11 +4,15 @@ The SQL statements that read and write schedules.
 Workers skip locked rows when they fire, so a caller's open transaction delays only the schedules that it changed. Times are
 returned as microseconds since 1970, which does not depend on USE_TZ or on the session's time zone.
 
-`next_slot` is a schedule's first slot that was neither enqueued nor skipped. `due_at` is the same, or the time of the next
-try after an error. A *version* is the hash (`fingerprint`) of the @recurring schedules in one worker's code. `declared_by`
-is a JSON array of the versions that declare the row, or NULL for a schedule that was created at run time. The jobs of a
-schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`, so that a slot is skipped while one of them is
-unfinished. A worker renews its version's `expires_at` by one `lease` at a time.
+Some columns need explaining:
+
+    next_slot     the schedule's first slot that was neither enqueued nor skipped
+    due_at        the same, or the time of the next try after an error
+    declared_by   a JSON array of the code versions that declare the row, or NULL if it was created at run time
+    fingerprint   a code version: the hash of the @recurring schedules in one worker's code
+
+The jobs of a schedule with overlap="skip" are tracked in `pgbus_schedule_jobs`, so that a slot is skipped while one of
+them is unfinished.
 """
 
 from django_pgbus.postgres import Statement

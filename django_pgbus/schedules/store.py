@@ -1,9 +1,4 @@
-"""
-Read and write rows of pgbus_schedules.
-
-A *code version* is a hash of the @recurring schedules in one worker's code. A row's `declared_by` lists the versions that
-declare it as it is stored, and is None for a schedule that was created at run time.
-"""
+"""Read and write rows of pgbus_schedules."""
 
 from __future__ import annotations
 
@@ -30,11 +25,11 @@ NOTIFICATION = "schedules"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredSchedule:
-    """A row of pgbus_schedules. A *slot* is a run time, and `next_slot` is the first that was neither fired nor skipped."""
+    """A row of pgbus_schedules. `next_slot` is the first slot that was neither fired nor skipped."""
 
     id: int
     definition: Definition
-    declared_by: list[str] | None
+    declared_by: list[str] | None  # the code versions that declare it as it is stored; None if created at run time
     removed_at: datetime | None
     paused: bool
     next_slot: datetime
@@ -113,7 +108,7 @@ def lock_or_insert(
     """
     while (stored := lock(definition.name)) is None:
         first_slot = definition.timing.next_slot(since or database_now())
-        if _write_and_notify(sql.INSERT.count, definition, declared_by, first_slot):
+        if _write_and_notify(sql.INSERT.execute, definition, declared_by, first_slot):
             return None
         # Another transaction has inserted this name meanwhile, so lock its row.
     return stored
@@ -133,7 +128,7 @@ def update(
         # Read the clock only now, with the row locked, so that the next run time is later than any that a worker has
         # already enqueued.
         next_slot = definition.timing.next_slot(database_now())
-    _write_and_notify(sql.UPDATE.count, definition, declared_by, next_slot)
+    _write_and_notify(sql.UPDATE.execute, definition, declared_by, next_slot)
 
 
 def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:

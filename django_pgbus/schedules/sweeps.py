@@ -1,9 +1,4 @@
-"""
-Clean up after schedules that were removed from the code.
-
-A *code version* is the hash of the @recurring schedules in one worker's code. The version that was first seen later counts
-as newer, and its definitions win. The jobs of a schedule with overlap="skip" are *tracked* in `pgbus_schedule_jobs`.
-"""
+"""Clean up after schedules that were removed from the code."""
 
 from __future__ import annotations
 
@@ -50,8 +45,6 @@ def purge_versions() -> int:
     return sql.PURGE_VERSIONS.execute(retention=VERSION_RETENTION, limit=MAX_ROWS)
 
 
-# Each sweep has a name, an interval in seconds, a function and the most rows of one run. A sweep that needs
-# "schedules_in_code" is skipped while no code version is stored, as in a project without @recurring.
 SWEEPS: Final = (
     Sweep("mark removed schedules", 10, mark_removed, MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, purge_removed, MAX_ROWS),

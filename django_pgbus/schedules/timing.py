@@ -1,7 +1,7 @@
 """
 Compute the slots (run times) of a cron expression or an interval. All times are aware, and results are in UTC.
 
-A cron expression has a *fixed time* if neither its minute nor its hour starts with "*". When daylight saving time skips a
+A cron expression has a fixed time if neither its minute nor its hour starts with "*". When daylight saving time skips a
 fixed time, its slot is the first minute after the gap, and when it repeats one, only the first counts. Other expressions
 follow the clock: they have no slots in a skipped hour, and run in both passes through a repeated one.
 """

@@ -1,9 +1,9 @@
 """
-Decide what `pgbus_import_beat` does with each periodic task (*entry*) of Celery beat, apply those *steps*, and report them.
+Decide what `pgbus_import_beat` does with each entry of Celery beat, do it, and report it.
 
-A step creates or updates a schedule, leaves one unchanged, skips an entry that is not needed, or refuses one that cannot be
-imported. A schedule *in code* is one that @recurring declares, or that workers fire from `beat_schedule` under CELERY_BEAT.
-A row whose `declared_by` is None was created at run time, as by an earlier import.
+The import creates or updates a schedule, leaves one unchanged, skips an entry that is not needed, or refuses one that
+cannot be imported. It never replaces a schedule in code: one that @recurring declares, or that workers fire from
+`beat_schedule` under CELERY_BEAT.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
     """
     registry.autodiscover()
     schedules_in_code = registry.registry.definitions()
-    # A sender enqueues a schedule's jobs through Celery. Only the schedules that workers fire from `beat_schedule` have one.
+    # Only the schedules that workers fire from `beat_schedule` are sent through Celery.
     fired_tasks = {other.name: other.target.path for other in schedules_in_code if other.target.sender()}
     if for_code:
         schedules_in_code = [other for other in schedules_in_code if other.name not in fired_tasks]

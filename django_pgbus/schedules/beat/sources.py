@@ -61,8 +61,8 @@ def _settings_beside(path: str, timezone: str | None) -> CelerySettings:
     """
     Return Celery's other settings, given the path of the schedule dict. The dict's name shows how they are spelled.
 
-    Beside `beat_schedule` they are in lower case, and beside `X_BEAT_SCHEDULE` they have the prefix (`namespace`) "X_".
-    `holders` are the objects that are searched for them. For any other name, only Django's settings are searched.
+    Beside `beat_schedule` they are in lower case, and beside `X_BEAT_SCHEDULE` they have the prefix "X_". For any other
+    name, only Django's settings are searched.
     """
     parent, _, name = path.rpartition(".")
     if name == "beat_schedule":
