@@ -1,9 +1,8 @@
 """
 Start and stop the threads of a worker process's loops, and notice when any thread that the process needs has failed.
 
-A *loop* is a background thread of the process (`plugins/loops.py`). The main thread starts and stops the loops, and checks
-regularly whether a thread has died or cannot start. That check also covers the threads that run jobs and stream handlers.
-A *trouble* is a phrase that says why the process is not ready. `/ready` shows it.
+The main thread checks regularly whether a thread has died or cannot start. That check also covers the threads that run jobs
+and stream handlers.
 """
 
 from __future__ import annotations
@@ -50,7 +49,7 @@ class BackgroundThreads:
         """A thread that fails calls `on_trouble`, which wakes the main thread."""
         self._started_threads: dict[Loop, threading.Thread] = {}  # in the order of their start
         self._outage = Outage()
-        self.troubles: list[str] = []
+        self.troubles: list[str] = []  # why the process is not ready, for `/ready`
 
         self._health_of_loops = ThreadHealth("background thread")
         self._health_records = {self._health_of_loops, *health_of_pools}

@@ -11,7 +11,7 @@ A queue group claims from its queues in the order listed. Queues that match the 
 independent: if two of them match a queue, both serve it. The queues of `-Q` form one group, in which they all take turns.
 
 `make_plan()` turns the options of `runworker` and the settings into a `WorkerPlan` for the supervisor, which holds the
-`ProcessPlan` of each worker process. `ANY` is the wildcard `*`, and `EVENT_QUEUE` is the prefix `@`.
+`ProcessPlan` of each worker process.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ class ProcessPlan:
     queue_groups: tuple[QueueGroupSpec, ...]
     database: str
     lease: float
-    beat: float
+    beat: float  # the interval between heartbeats
     poll: float  # the interval between polls
     grace: float
     # Whether `--grace` or SHUTDOWN_GRACE is set. If not, even a Celery task with `acks_late` may outlast the grace period.
@@ -174,8 +174,7 @@ class ProcessPlan:
     # False in a replacement process, so that a subscription which an operator has removed stays so until the next start.
     restores_subscriptions: bool = True
     project: Project | None = None  # With None, the process sets Django up from the settings module alone.
-    # Some steps, such as a warning, are needed once per `runworker`. Each has a pipe with one byte, and the process that
-    # reads the byte does the step (`tickets.py`).
+    # For the steps that are needed only once per `runworker`, such as a warning (`tickets.py`).
     tickets: dict[str, Connection] | None = None
 
     def __post_init__(self) -> None:

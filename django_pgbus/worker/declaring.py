@@ -64,9 +64,8 @@ class Declarer:
         self._first_heartbeat.wait(FIRST_HEARTBEAT_WAIT_SECONDS)
         sql.NAME_RELEASE.execute(worker=self._worker, release=own.fingerprint())
 
-        # A `tasks` module that failed to import at the start keeps this process from being ready. The check looks up which
-        # queues that module's tasks used in earlier releases. If this process serves none of them, it becomes ready, and
-        # the heartbeat that is woken here tells the supervisor so.
+        # If the check finds that this process needs none of the modules that failed to import, the process becomes ready.
+        # The heartbeat tells the supervisor so.
         self._broken_modules.check()
         self._wake_heartbeat()
 

@@ -194,7 +194,7 @@ def _run_entry_point(project: Project) -> bool:
             runpy.run_module(project.module, run_name="__main__", alter_sys=True)
         elif project.script:
             runpy.run_path(project.script, run_name="__main__")
-    except _EntryPointReached:  # `runworker` has called `leave_entry_point()`.
+    except _EntryPointReached:  # `runworker` has called `raise_if_rerunning_entry_point()`.
         return True
     except SystemExit:  # Django exits if the settings fail to load. The caller re-raises the original error.
         return False
@@ -203,7 +203,7 @@ def _run_entry_point(project: Project) -> bool:
     return False
 
 
-def leave_entry_point() -> None:
+def raise_if_rerunning_entry_point() -> None:
     """Keep a rerun of `manage.py` from starting a second worker. `runworker` calls this before it does anything else."""
     if _running_entry_point:
         raise _EntryPointReached

@@ -4,9 +4,6 @@ Prepare a fork of the imported project, for the process pool and `--preload` ali
 A project may open connections and start threads while it is imported. A fork shares its parent's connections and has none
 of its other threads. `prepare()` notes both in the parent, and `Inherited.repair()` mends what it can in the fork. The pool
 warns about the rest, and `--preload` spawns instead.
-
-Logging needs the most care. A *log listener* is a `logging.handlers.QueueListener`, whose thread writes the records from
-a queue. Some *log handlers* send them to a server. This module deals with no other listeners or handlers.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """
-Decide when to *recycle* a process, which is to replace it because of its job count, memory use or age.
+Decide when to recycle a process, which is to replace it because of its job count, memory use or age.
 
 The limits are `--max-jobs`, `--max-memory` and `--max-age`. A worker process checks them in `exit_watch.py`. A child of the
 process pool checks its own job count and memory in `pools/child.py`.

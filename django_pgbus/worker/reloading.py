@@ -1,7 +1,7 @@
 """
 `runworker --reload`: a single worker process that restarts when code changes. For development only.
 
-The *first process* runs the same command again as the *reloaded process*, and requeues the jobs that the latter leaves
+The first process runs the same command again as the reloaded process, and requeues the jobs that the latter leaves
 behind. The first process also watches the project's source files. Django's autoreloader alone would not do: it misses
 modules that failed to import, and it exits if `django.setup()` fails in any command but `runserver`.
 

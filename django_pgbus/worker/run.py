@@ -51,9 +51,6 @@ def work(plan: WorkerPlan) -> int:
 
     console.announce_start(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=project))
-    # With `--preload`, the project is imported once, and `preloader` forks the worker processes. Otherwise it is None.
-    # Some steps, such as logging a warning, are needed once per `runworker`. The first process to take a step's
-    # *ticket* does it.
     with preloaded(plan) as preloader, stages.once_per_worker(plan) as plan_with_tickets:
         return _supervise(plan_with_tickets, preloader)
 

@@ -1,15 +1,12 @@
 """
 The memory that a worker process shares with its supervisor. Unlike a report through the pipe, a write to it is immediate.
 
-The *scoreboard* has the ids of the running jobs, one in each *cell*. A job can crash its process before its start is
-reported, but the scoreboard survives the crash. The supervisor therefore knows exactly which jobs were running, and marks
-only those as suspects, not the jobs that were waiting for a thread or had ended.
+The scoreboard has the ids of the running jobs. A job can crash its process before its start is reported, but the scoreboard
+survives the crash. The supervisor therefore marks only the jobs that were really running as suspects.
 
-The *vitals* let the supervisor act for a worker process in which a C call holds the GIL. No Python code runs in such a
-process, so it can neither renew its leases nor enforce timeouts. It therefore writes the *hard limit* of each run
-beforehand: the time at which the process must be ended if the run is still going. The supervisor in turn writes when it has
-renewed the process's leases. A *ping* is the signal by which it tests whether the process can run Python code. All times
-are by the monotonic clock, which the processes of a host share.
+The vitals let the supervisor act for a worker process in which a C call holds the GIL. Such a process can neither renew its
+leases nor enforce timeouts. It therefore writes the hard limit of each run beforehand, and the supervisor writes when it has
+renewed the process's leases. All times are by the monotonic clock, which the processes of a host share.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ It skips "stopping" if it is recycled. A child of the process pool inherits "sta
 "child_stopped". A process that abandons jobs or is killed never enters its last stage.
 
 Three more stages are entered only once per `runworker`, however many processes it has: `READY` follows "running", `STOPPING`
-follows "stopping", and `STOPPED` follows "stopped". The first process to take the stage's *ticket* enters it (`tickets.py`).
+follows "stopping", and `STOPPED` follows "stopped". The first process to take the stage's ticket enters it (`tickets.py`).
 That is a worker process if possible, because it has what "starting" has set up. The supervisor enters those that are left
 at the end.
 """

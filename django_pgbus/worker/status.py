@@ -3,11 +3,10 @@ Say what a worker process is doing, and what is wrong with it.
 
 Each heartbeat sends the status to two readers:
 
-- The worker's row in the database, which `pgbus status` and the admin show. It names one *shortage*: something that the
-  jobs lack, such as connections or file descriptors (`execution/shortages.py`).
-- The supervisor, which answers `/ready`. It gets all *troubles*: phrases that say why the process is not ready.
+- The worker's row in the database, which `pgbus status` and the admin show. It names one shortage, such as of connections.
+- The supervisor, which answers `/ready`. It gets all troubles: the reasons why the process is not ready.
 
-The main thread also reads the status, to decide when and how the process exits. A *burst* is a run with `--burst`.
+The main thread also reads the status, to decide when and how the process exits.
 """
 
 from __future__ import annotations
@@ -137,7 +136,7 @@ class ProcessStatus:
 
         # Say a task has gained a limit or a uniqueness key, and applying it to a job has failed. That job is snoozed, and
         # the problem stays visible until its next try has had time to fail too.
-        if time.monotonic() < self._completer.unbound_until:
+        if time.monotonic() < self._completer.rules_not_stored_until:
             return Shortage.NEW_RULES
         return None
 

@@ -1,7 +1,7 @@
 """
 Let only one process of a `runworker` do something, such as log a warning.
 
-A *ticket* is a pipe that holds one byte, and whose writing end is closed. The first process to read it gets the byte, and
+A ticket is a pipe that holds one byte, and whose writing end is closed. The first process to read it gets the byte, and
 every later one gets the end of the file at once. The supervisor issues the tickets in `stages.once_per_worker()`, and
 passes them to its worker processes in their plan.
 """

@@ -116,7 +116,7 @@ def run_and_store(delivery):
     if isinstance(run, JobRun):
         outcome = Context().run(async_to_sync(executor.arun), run) if run.runnable.is_async else run.sync()
     held = holding(delivery)
-    Completer(held, Reporter(None, held), lambda: None)._settle_plainly(outcome)
+    Completer(held, Reporter(None, held), lambda: None)._settle_without_extras(outcome)
     return outcome
 
 

@@ -26,7 +26,7 @@ def pipe():
 
 
 def test_the_worker_sends_a_check_for_news_or_a_deadline(pipe, monkeypatch):
-    monkeypatch.setattr(processes, "QUIET_SECONDS", math.inf)
+    monkeypatch.setattr(processes, "UNCHANGED_CHECK_INTERVAL_SECONDS", math.inf)
     handle = processes.Child(SimpleNamespace(start=lambda *channels: SimpleNamespace(pid=os.getpid())), 0, None)
     job = DeliveryFactory()
 

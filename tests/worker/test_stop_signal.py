@@ -34,7 +34,7 @@ def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, mon
             return stop_signal.is_to_blame(delivery, ValueError())
         finally:
             is_done.set()
-            requests.poke()
+            requests.wake_main_thread()
 
     try:
         with ThreadPoolExecutor(1) as thread:

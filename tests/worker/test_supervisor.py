@@ -163,7 +163,7 @@ def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_superv
         until(lambda: len(run.starts) == 3 and seat.supervised.reported.is_recycling)
         for _ in range(2):  # Let the supervisor act on that report.
             last = run.supervisor._last_iteration_at
-            until(lambda: run.wishes.poke() or run.supervisor._last_iteration_at > last)  # noqa: B023
+            until(lambda: run.wishes.wake_main_thread() or run.supervisor._last_iteration_at > last)  # noqa: B023
         assert (len(run.starts), run.ends, len(run.supervisor.status().not_ready)) == (3, [], 1)
 
         os.kill(run.starts[0]["pid"], signal.SIGKILL)
@@ -340,7 +340,7 @@ def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(m
         child.force_stack_dump = lambda: demanded.append(True)
         until(lambda: b"a_job_in_python" in child.stacks)
         monkeypatch.setattr(watchdog, "WAIT_PER_STACKS_REQUEST_SECONDS", 0.0)
-        run.wishes.poke()
+        run.wishes.wake_main_thread()
         until(lambda: run.stalls)
         assert child.exit_code() is None
         assert run.stop() == 0

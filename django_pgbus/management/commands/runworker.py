@@ -16,7 +16,7 @@ from django_pgbus.management import argument_types, celery_options
 from django_pgbus.tasks.lookup import as_worker
 from django_pgbus.worker.config import CELERY_POOLS, WorkerPlan, make_plan
 from django_pgbus.worker.console import LEVEL_BY_VERBOSITY, log_to_stderr
-from django_pgbus.worker.django_setup import leave_entry_point, use_database
+from django_pgbus.worker.django_setup import raise_if_rerunning_entry_point, use_database
 
 DEFAULT_VERBOSITY: Final = 1
 IS_POSIX: Final = hasattr(os, "fork")
@@ -44,9 +44,9 @@ class Command(BaseCommand):
         Run the command from a shell.
 
         A new worker process may run `manage.py` again, only to set up Django as that script does. In such a process,
-        `leave_entry_point()` raises an exception to end the script here, so that it does not start another supervisor.
+        The script must end here, so that it does not start another supervisor.
         """
-        leave_entry_point()
+        raise_if_rerunning_entry_point()
         self.from_command_line = argv[1:2] == sys.argv[1:2]  # False if a program has passed an `argv` of its own.
         super().run_from_argv(argv)
 

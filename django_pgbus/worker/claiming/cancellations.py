@@ -1,12 +1,8 @@
 """
 Find out which of this process's jobs were cancelled, sooner than the next heartbeat would.
 
-A cancel request is stored in the database, and a notification says that there is one. Notifications can be lost and do not
-pass through a transaction pooler, so this module also polls for requests while the process holds jobs. A *forced* request
-(`force=True`) also interrupts the job's code. The consumer calls `check_if_due()` in every round, on its own connection.
-
-The SQL says "discard" for "cancel". `job.discard` records that this process knows of a request, and `job.interrupt` that it
-knows of a forced one.
+Notifications of cancel requests can be lost and do not pass through a transaction pooler, so the consumer also polls for
+requests while the process holds jobs.
 """
 
 from __future__ import annotations

@@ -1,13 +1,8 @@
 """
 Track when the next delayed job of each queue is due, so that the consumer can sleep until then.
 
-A delayed job waits in its own table until a worker moves it to its queue. The consumer learns the due times from polls,
-from notifications and from its own retries, and keeps only the earliest of each queue. After a move it must therefore read
-that queue's next one from the database.
-
-Normally all processes know a due time, and each lets the idle processes ahead of it move the job. A queue is *unannounced*
-while the others may not know of its due jobs, for example because this process has delayed one since their last poll.
-This process then moves the jobs at once.
+The consumer learns the due times from polls, notifications and its own retries. It keeps only the earliest of each queue,
+so after it has moved due jobs to a queue, it must read the next due time from the database.
 
 Only the consumer's thread uses this module. All times are monotonic, and infinity means never.
 """
@@ -71,7 +66,6 @@ class DueTimes:
 
     def take_due(self) -> dict[str, float]:
         """Remove and return {queue: due time} for the queues that have a due job. The caller must have that job moved."""
-        # If jobs were moved a moment ago, their queues' next due times are unknown.
         if time.monotonic() >= self.read_at:
             self._read_scheduled_queues()
 

@@ -1,17 +1,10 @@
 """
 Decide how often a worker claims after a notification.
 
-A producer marks its notification as *calm* if it will announce its next job too. One claim is then enough, and
-`NotifiedJobs` tracks it. After any other (*busy*) notification, the producer skips its next ones. The worker therefore keeps
-claiming for a short period, the *fast-poll window*, which `FastPoll` tracks. `queues/wake.py` has the producer's side.
+After a calm notification, one claim is enough (`NotifiedJobs`). After a busy one, the producer skips its next notifications,
+so the worker keeps claiming for a short window (`FastPoll`). `queues/wake.py` has the producer's side.
 
-There are two exceptions after a calm notification. If the claim fills the worker's capacity, the worker treats the
-notification as busy. If the claim misses the job, the worker claims once more later (a *recheck*), because the row may only
-have been locked.
-
-The pauses between the claims grow while all queue groups are running jobs.
-
-Only the consumer's thread uses these classes. A *round* is one pass of its loop, and all times are monotonic.
+Only the consumer's thread uses these classes. All times are monotonic.
 """
 
 from __future__ import annotations
@@ -29,9 +22,8 @@ FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
 PAUSE_AFTER_EMPTY_CLAIM_SECONDS: Final = 0.002
 # A producer that enqueues in a loop has usually committed its next job by the end of this pause.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
-# The longest pause between claims while all queue groups are running jobs. Under steady traffic the fast-poll window
-# never ends, and with shorter pauses most claims would find nothing.
-PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
+# Under steady traffic the fast-poll window never ends, and with shorter pauses most claims would find nothing.
+MAX_PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 # Workers learn which queues and priorities have jobs from the `pgbus_levels` table, but a notification can name one that
 # has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
 # minute.
@@ -165,13 +157,13 @@ class FastPoll:
         idle processes that act on a notification before this one does.
         """
         if processes_ahead > 0:  # Those processes are claiming too, and will get most jobs first.
-            return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
+            return min(processes_ahead * MAX_PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
 
         # Say 100 jobs arrive each second, which keeps the window open for good. Of claims every 2 ms, four in five would
         # find nothing. So pause for as long as the groups have been running jobs, up to a limit: the new jobs then share a
         # claim, and their wait is in proportion to the run time.
         if self.has_long_running_jobs:
-            return min(self._running_seconds, PAUSE_WHILE_BUSY_SECONDS)
+            return min(self._running_seconds, MAX_PAUSE_WHILE_BUSY_SECONDS)
 
         if self._round_found_jobs:  # The producer may be enqueueing in a loop, so expect its next job very soon.
             return PAUSE_AFTER_CLAIM_SECONDS

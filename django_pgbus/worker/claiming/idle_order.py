@@ -1,17 +1,11 @@
 """
 Track the order in which idle worker processes get the chance to claim a notified job.
 
-Each process *announces* which of its queue groups are idle, in a `turn` notification, and so becomes the first in the order.
-A process whose last job has failed, or that is stopping, *goes last* instead. PostgreSQL delivers the announcements to
-everyone in the same sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes
-ahead.
+Each process announces which of its queue groups are idle, by their indexes, and so becomes the first in the order. A process
+whose last job has failed, or that is stopping, goes last instead. PostgreSQL delivers the announcements to everyone in the
+same sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes ahead.
 
-An announcement names a queue group by its *number*, which is its index among the groups of its process. A *peer* is a live
-worker process, and a *queue peer* is another process that shares a queue with this one. Heartbeats read the list of peers.
-
-The order makes rare jobs stay in one process, so that the others can close their job threads' sessions. It applies
-to calm notifications, due jobs and new rate-limited jobs. After a busy notification, processes further back claim less
-often. Workers with `--burst` or without notifications ignore the order.
+The order makes rare jobs stay in one process, so that the others can close their job threads' sessions.
 """
 
 from __future__ import annotations
@@ -30,7 +24,7 @@ class Peer(NamedTuple):
     """A live worker process."""
 
     supervisor: str | None
-    groups: tuple[QueueGroupSpec, ...]  # An announcement's numbers are indexes into this.
+    groups: tuple[QueueGroupSpec, ...]
 
 
 @lru_cache(MAX_PEERS)
@@ -64,11 +58,11 @@ class IdleOrder:
         self._find_peers = find_peers
 
         self._processes_by_id: dict[str, Peer] = {}
-        self.queue_peers: set[str] = set()
-        # {process id: the numbers of its idle groups}, from the last in the order to the first.
+        self.queue_peers: set[str] = set()  # the other live processes that share a queue with this one
+        # {process id: the indexes of its idle groups}, from the last in the order to the first.
         self._announcements: dict[str, list[int]] = {}
         self._going_last: set[str] = set()
-        self.announced_idle_numbers: list[int] = []
+        self.announced_idle_indexes: list[int] = []
 
         # `processes_ahead(queue)` caches its results. Every method that changes a field above must clear the cache.
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
@@ -91,18 +85,18 @@ class IdleOrder:
     def _shares_queue_with(self, peer: Peer) -> bool:
         return any(_share_a_queue(spec, own) for spec in peer.groups for own in self._own_groups)
 
-    def put(self, id: str, idle_group_numbers: list[int], *, goes_last: bool) -> None:
+    def put(self, id: str, idle_group_indexes: list[int], *, goes_last: bool) -> None:
         """Store a process's announcement of its idle groups. It becomes the first to act, or the last if `goes_last`."""
         if id not in self._announcements and id not in self._processes_by_id:
             self._find_peers()  # The process is new, so its queues are not known yet.
 
-        # The dict runs from the last in the order to the first. Remove the old entry, or it would keep its place.
+        # Remove the old entry, or it would keep its place.
         self._announcements.pop(id, None)
         if goes_last:
-            self._announcements = {id: idle_group_numbers, **self._announcements}
+            self._announcements = {id: idle_group_indexes, **self._announcements}
             self._going_last.add(id)
         else:
-            self._announcements[id] = idle_group_numbers
+            self._announcements[id] = idle_group_indexes
             self._going_last.discard(id)
 
         if len(self._announcements) > MAX_PEERS:
@@ -112,13 +106,13 @@ class IdleOrder:
 
     def mark_busy(self, ids: list[str]) -> None:
         """Treat these processes as having no idle group, until their next announcement."""
-        # An empty list means no idle group. Each process keeps its place, and one that has announced nothing gets no entry.
+        # Each process keeps its place, and one that has announced nothing gets no entry.
         self._announcements.update({id: [] for id in self._announcements if id in ids})
         self.processes_ahead.cache_clear()
 
-    def set_announced_idle(self, idle_group_numbers: list[int]) -> None:
+    def set_announced_idle(self, idle_group_indexes: list[int]) -> None:
         """Store the groups that this process announces as idle, before PostgreSQL delivers that announcement."""
-        self.announced_idle_numbers = idle_group_numbers
+        self.announced_idle_indexes = idle_group_indexes
         self.processes_ahead.cache_clear()
 
     def clear(self) -> None:
@@ -153,16 +147,14 @@ class IdleOrder:
 
         The latest process to announce acts first, so read the announcements from the newest back to this process's own. If
         this process has no idle group for the queue, it has no place in the order, and the search goes on to the end.
-
-        `queue` is None for a notification that names no queue. Only idle groups that cover all own queues count then.
         """
         ahead = []
-        for id, idle_group_numbers in reversed(self._announcements.items()):
+        for id, idle_group_indexes in reversed(self._announcements.items()):
             if id == self._own_id:
                 # A process receives its own announcements after a delay. Count a group as idle only if both the last one
                 # sent and the last one received say so.
                 idle_groups = [
-                    self._own_groups[number] for number in self.announced_idle_numbers if number in idle_group_numbers
+                    self._own_groups[index] for index in self.announced_idle_indexes if index in idle_group_indexes
                 ]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
@@ -171,7 +163,7 @@ class IdleOrder:
                 if id in self._going_last and self._own_id not in self._going_last:
                     continue
                 peer_groups = self._processes_by_id[id].groups
-                idle_groups = [spec for number, spec in enumerate(peer_groups) if number in idle_group_numbers]
+                idle_groups = [spec for index, spec in enumerate(peer_groups) if index in idle_group_indexes]
                 if self._any_serves(idle_groups, queue):
                     ahead.append(id)
         return ahead

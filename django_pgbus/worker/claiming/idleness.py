@@ -14,7 +14,7 @@ from contextlib import contextmanager
 
 
 class Idleness:
-    """What the polls and claims have shown about the remaining work. The main thread reads it."""
+    """What the polls and claims have shown about the remaining work."""
 
     def __init__(self, lease_seconds: float, *, has_queues: bool) -> None:
         self._lease_seconds = lease_seconds
@@ -23,9 +23,8 @@ class Idleness:
         # The monotonic time at which the last poll that found nothing began. If any work has ended since then, the main
         # thread asks for another poll. A process without queues never polls, so infinity spares it that.
         self.empty_at = 0.0 if has_queues else float("inf")
-        # A statement that claims jobs may raise an error and still have committed, which leases jobs that this process
-        # does not know about. This is the monotonic time at which those leases expire.
-        self.in_doubt_until = 0.0
+        # A claim may raise an error and still have committed, which leases jobs that this process does not know about.
+        self.unknown_leases_expire_at = 0.0
         self._is_claiming = False  # a claim has been sent, and its jobs do not count as held yet
 
     @property
@@ -40,9 +39,8 @@ class Idleness:
         try:
             yield
         except BaseException:
-            # The claim may have committed all the same. Until its leases have expired, an empty poll does not prove that
-            # no work is left.
-            self.in_doubt_until = time.monotonic() + self._lease_seconds
+            # The claim may have committed. Until its leases have expired, an empty poll does not prove that no work is left.
+            self.unknown_leases_expire_at = time.monotonic() + self._lease_seconds
             raise
 
     def end_claim(self) -> None:

@@ -29,7 +29,7 @@ class KnownLevels:
         return any(group.spec.serves(queue) for group in self._groups)
 
     def is_known_and_unpaused(self, level: Level) -> bool:
-        """A pause shows here only after the next poll."""
+        """Return whether a level is known, and its queue was not paused at the last poll."""
         return level in self.known and not self.known[level]
 
     def served_queues(self) -> list[str]:

@@ -1,16 +1,9 @@
 """
 Decide when to claim the jobs that are parked until their rate limit lets them start.
 
-The consumer claims such jobs straight from the parked jobs, shortly before their tokens are due. Its thread calls this
-module, except where noted. The parts are in `limits/rate/`:
-
-- A queue group's `Backlog` lists the heads in its queues. A *head* is the first parked job of a rate key in one queue.
-- The `Scanner` fills the backlogs from the database.
-- `PacedJobs` keeps the claimed jobs until their tokens are due, and then passes them to a thread. It has a *purse* of
-  unspent tokens for each key.
-
-A queue group also *prefetches* ordinary jobs: it claims more than it has free threads, and buffers the rest. Rate-limited
-jobs must start on time, so they have a buffer of their own, which the threads empty first.
+The consumer claims such jobs straight from the parked jobs, shortly before their tokens are due. The `Scanner` fills each
+queue group's `Backlog` with the first parked job (the head) of each key and queue. `PacedJobs` keeps the claimed jobs until
+their tokens are due. Only the consumer's thread calls this module, except where noted.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """
 The thread that interrupts jobs and stream handlers when they time out or lose their lease.
 
-`TimeoutWatch` in `execution/timeouts.py` knows the deadlines, and this loop calls it when one is due. The loop also does
-two periodic chores for threads that may be blocked: it checks that the heartbeat renews the leases, and it keeps the server
-from ending a transaction in which slow code runs.
+It also does two periodic chores for threads that may be blocked: it checks that the heartbeat renews the leases, and it
+keeps the server from ending a transaction in which slow code runs.
 """
 
 from __future__ import annotations
@@ -42,7 +41,6 @@ class DeadlineLoop(Loop):
         # that starts with a timeout wakes this thread.
         if time.monotonic() >= self._next_lease_check_at:
             self._next_lease_check_at = time.monotonic() + self._expire_leases()
-            # The server would end a transaction that sends nothing for long, as while a job's slow code runs in it.
             idle_transactions.keep_alive()
 
         # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give

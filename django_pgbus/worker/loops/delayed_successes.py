@@ -4,9 +4,6 @@ The successes that the completer has set aside after a temporary error, so that 
 Say a transaction has locked a finished job's row, and each write of its success times out. The job must not run again, so
 the completer keeps trying, one success at a time and with a backoff. Meanwhile the job stays held, and the heartbeat goes
 on renewing its lease where it can.
-
-If other successes are stored in between, the problem lies with that job, and its retries *yield*: they pause for longer,
-to leave the completer to the others. If none is stored, the failure is *general*, as with a full disk.
 """
 
 from __future__ import annotations
@@ -23,8 +20,8 @@ from django_pgbus.queues.leases import is_overdue
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import LOCAL, RunState
 
-# A failing write occupies the completer until it times out. A retry that yields pauses this many times as long as the
-# last write took, so that other outcomes get nine tenths of the completer's time.
+# A failing write occupies the completer until it times out. If other successes get through, its retry yields to them: it
+# pauses this many times as long as the last write took, which leaves them nine tenths of the completer's time.
 YIELD_FACTOR: Final = 9
 MAX_YIELD_SECONDS: Final = 300.0
 
@@ -53,7 +50,7 @@ class DelayedSuccesses:
 
         self._backoff_until = 0.0
         self._yield_until = 0.0  # the end of the longer pause that leaves the completer to other outcomes
-        self.general_failures = 0  # consecutive failures without a sign that other successes can be stored
+        self.general_failures = 0  # consecutive failures while no success is stored at all, as with a full disk
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -75,8 +72,7 @@ class DelayedSuccesses:
             self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS
         )
 
-        # If other successes get through, only this job is affected. Its retries must not keep the completer from them, so
-        # pause for a multiple of the time that this write has wasted.
+        # If other successes get through, only this job is affected, and its retries must not keep the completer from them.
         if self._last_stored_at > delay.first_failed_at:
             write_seconds = now - tried_at
             self._yield_until = now + min(YIELD_FACTOR * write_seconds, MAX_YIELD_SECONDS)

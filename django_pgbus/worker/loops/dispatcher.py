@@ -43,10 +43,9 @@ class Dispatcher(ConnectedLoop):
         self._began = time.monotonic()
         self._due_at = {sweep.name: 0.0 for sweep in sweeps}
 
-        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed. `swept_at` stays
-        # None until then.
+        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed.
         self._sweeps_yet_to_finish = set(self._due_at)
-        self.swept_at: float | None = None
+        self.first_pass_done_at: float | None = None
 
     def step(self) -> float:
         """Run the due sweeps if this process is the dispatcher. Otherwise close the connection."""
@@ -67,7 +66,6 @@ class Dispatcher(ConnectedLoop):
         now = time.monotonic()
         due_sweeps = [sweep for sweep in self._sweeps if self._due_at[sweep.name] <= now]
 
-        # A sweep that `needs` a feature is skipped while the project does not use that feature.
         unused_features = self._unused_features() if any(sweep.needs for sweep in due_sweeps) else set()
 
         for sweep in due_sweeps:
@@ -80,8 +78,8 @@ class Dispatcher(ConnectedLoop):
                 self._due_at[sweep.name] = self._next_run_at(sweep)
                 self._sweeps_yet_to_finish.discard(sweep.name)
 
-        if self.swept_at is None and not self._sweeps_yet_to_finish:
-            self.swept_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.
+        if self.first_pass_done_at is None and not self._sweeps_yet_to_finish:
+            self.first_pass_done_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.
         return max(0.0, min(self._due_at.values()) - time.monotonic())
 
     def _next_run_at(self, sweep: Sweep) -> float:

@@ -80,7 +80,7 @@ class ListenLoop(Loop):
         """Stop the loop and interrupt its wait for notifications."""
         super().stop()
         with contextlib.suppress(OSError):  # It may have been shut down before.
-            self._stop_sender.shutdown(socket.SHUT_WR)  # The wait watches the other end of this socket pair.
+            self._stop_sender.shutdown(socket.SHUT_WR)
 
     def run(self) -> None:
         """Listen until `stop()` is called, then close the connection in the thread that owns it."""

@@ -1,10 +1,4 @@
-"""
-List the sweeps (periodic maintenance) that the dispatcher runs: the engine's own, and each feature's `SWEEPS`.
-
-A `Sweep` takes a name, an interval in seconds, a function that returns how many rows it has processed, and optionally a
-batch size. After a full batch, the sweep runs again without waiting for its interval. With `resumes`, it continues where
-its last run stopped, instead of at the oldest row.
-"""
+"""List the sweeps (periodic maintenance) that the dispatcher runs: the engine's own, and each feature's `SWEEPS`."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from django_pgbus.worker.pools.child_group import ChildGroup
 
 
 class SerialGroup(ChildGroup):
-    """Its one thread either runs a job or waits for the child that does, so sync jobs run in the order of their claims."""
+    """Runs its sync jobs in the order of their claims, whichever pool they need."""
 
     has_children = False  # Only some of this group's jobs run in children.
 
@@ -33,7 +33,7 @@ class SerialGroup(ChildGroup):
         super().close_idle_connections()
         self.threads.wake_idle()
 
-    def _pass_on(self, delivery: Delivery) -> bool:
+    def _pass_to_other_pool(self, delivery: Delivery) -> bool:
         """
         Note whether the job's task needs the child. Always return False, because there is no sibling to pass it to.
 

@@ -27,7 +27,7 @@ from django_pgbus.worker.supervisor.reported_state import ReportedState
 # The exit codes of a worker process.
 DONE: Final = 0  # all running jobs finished before a shutdown, or a --burst worker found its queues empty
 SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but jobs had failed or wait for a broken module
-HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
+RUNS_LEFT_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
 HARD_TIMEOUT: Final = 65  # a job or stream handler did not stop after its timeout
 RECYCLE: Final = 66  # the process wants to be replaced, for example because it has reached `--max-jobs`
 THREAD_FAILED: Final = 67  # a thread that the process needs has died or could not start
@@ -74,7 +74,7 @@ def exit_reason(
         # A job that has timed out must fail, even if the supervisor was also shutting the process down.
         -signal.SIGKILL: is_killed_for_shutdown and not timed_out,
         # The announcement covers a stop signal that somebody else has sent straight to the worker process.
-        HELD_AT_STOP: requested_stage >= ShutdownStage.DRAIN or announced_code == HELD_AT_STOP,
+        RUNS_LEFT_AT_STOP: requested_stage >= ShutdownStage.DRAIN or announced_code == RUNS_LEFT_AT_STOP,
     }
     if is_requested_stop.get(code):
         return ExitReason.STOPPED

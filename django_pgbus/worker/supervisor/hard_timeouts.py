@@ -2,11 +2,11 @@
 Enforce hard timeouts from the supervisor when a worker process cannot, because a C call holds the GIL.
 
 A worker process writes a `HardLimit` to shared memory for each run that has a timeout. It names the run's thread and
-the time (`due_at`) at which the process must be ended if the run is still going. After that time the run is *overdue*.
+the time at which the process must be ended if the run is still going.
 
 A run may be overdue only because another run holds the GIL. Killing the process would then restart a healthy job, so
 the supervisor waits. A thread that is waiting for the GIL can be recognised in /proc: it wakes up every 5 ms and uses
-almost no CPU time. Any other overdue run is *stuck*. Without /proc, every overdue run counts as stuck.
+almost no CPU time. Any other overdue run is stuck. Without /proc, every overdue run counts as stuck.
 
 The supervisor's main loop calls `HardTimeoutMonitor.check()`, which never waits. A kill takes three checks:
 
@@ -114,7 +114,6 @@ class HardTimeoutMonitor:
         stuck_runs = []
         for run, usage in usages.items():
             is_held_up = has_other_work and usage.waits_for_gil
-            # The wait has a limit, because the run itself may have started the thread that holds the GIL.
             may_wait_longer = now < run.due_at + MAX_GIL_WAIT_SECONDS
             if not (is_held_up and may_wait_longer):
                 stuck_runs.append(run)

@@ -1,17 +1,17 @@
 """
 Fork the worker processes from a template of the supervisor, so that they share the imported project (`--preload`).
 
-The *template* is a fork of the supervisor, made after the project was imported and before the supervisor started its
+The template is a fork of the supervisor, made after the project was imported and before the supervisor started its
 threads. It only waits for requests. The supervisor's main loop starts a worker process in three steps:
 
-1. It passes the template one end of a new socket pair, the *channel*. The template forks an *intermediate* process.
+1. It passes the template one end of a new channel (a socket pair). The template forks an intermediate process.
 2. That process forks once more and exits, and the supervisor adopts the orphan. A worker process thus has the supervisor
    as its parent, as a spawned one does: its signals, its exit code and its life do not depend on the template.
-3. The new process sends its pid through the channel, and receives the function to run (the *target*).
+3. The new process sends its pid through the channel, and receives the function to run.
 
 The channel then stays open, so that each side notices when the other exits.
 
-Where a fork would be unsafe, or once the template is lost, the supervisor *abandons* preloading and spawns its processes.
+Where a fork would be unsafe, or once the template has ended, the supervisor abandons preloading and spawns its processes.
 That costs only memory.
 """
 
@@ -47,7 +47,7 @@ INTERMEDIATE_EXIT_POLL_SECONDS: Final = 0.002
 MAX_DESCRIPTORS_SENT_WITH_TARGET: Final = 64
 
 
-class Adopted:
+class AdoptedProcess:
     """A forked worker process, with the attributes of `multiprocessing.Process` that the supervisor uses."""
 
     def __init__(self, pid: int, channel: Connection) -> None:
@@ -86,7 +86,7 @@ class Preloader:
         if not self._is_abandoned and self._template.is_lost:
             self._abandon("the template process has ended; restart the worker to get a new one")
 
-    def start(self, target: Callable[[], None], name: str) -> Adopted | None:
+    def start(self, target: Callable[[], None], name: str) -> AdoptedProcess | None:
         """
         Fork a process that calls `target`. Return None if the caller must spawn it instead.
 
@@ -118,7 +118,7 @@ class Preloader:
 
             _send(channel, (target, name, os.getpid()))  # `_run_forked()` receives this.
             unless_started.pop_all()  # The start has succeeded, so keep the channel open.
-        return Adopted(pid, channel)
+        return AdoptedProcess(pid, channel)
 
     def close(self) -> None:
         """End the template. The worker processes go on."""

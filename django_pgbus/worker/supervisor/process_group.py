@@ -1,16 +1,14 @@
 """
 End the programs that the jobs of a worker process started, once that process has ended.
 
-A *program* is a subprocess that a job has started. A worker process leads a process group, which its programs inherit. A
-program that leaves the group is recognised by a *marker*: a unique value of RLIMIT_LOCKS. Linux does not enforce that limit,
-and unlike an environment variable it survives `env={}` and programs that overwrite their process title. Without /proc, only
-the process group is ended.
+A worker process leads a process group, which the programs inherit. A program that leaves the group is recognised by a
+marker: a unique value of RLIMIT_LOCKS. Linux does not enforce that limit, and unlike an environment variable it survives
+`env={}` and programs that overwrite their process title. Only the process group is ended without /proc, or after an
+orderly exit, in which all jobs have finished.
 
 The supervisor calls `end_programs()` after each exit. In case the supervisor has died too, each worker process also starts
-a *guard*: a shell that waits for the process to exit, and then runs this module as a script. That is why the module
-imports only the standard library.
-
-After an *orderly* exit, in which all jobs have finished, programs that have left the process group keep running.
+a guard: a shell that waits for the process to exit, and then runs this module as a script. That is why the module imports
+only the standard library.
 """
 
 from __future__ import annotations
@@ -175,7 +173,7 @@ if __name__ == "__main__":
 # --- Reap the orphans that the supervisor inherits as the first process of a container, or as a subreaper ---
 
 # When a process exits, Linux gives its subprocesses a new parent: the nearest ancestor that has declared itself a
-# *subreaper*, or else process 1. That parent must *reap* them (collect their exit codes), or they remain as zombies.
+# subreaper, or else process 1. That parent must reap them (collect their exit codes), or they remain as zombies.
 
 # The options of prctl(2) that set and read whether this process is a subreaper.
 PR_SET_CHILD_SUBREAPER: Final = 36

@@ -1,12 +1,11 @@
 """
 The supervisor's record of one worker process, built from the reports that the process sends.
 
-`worker/reports.py` lists the reports. The supervisor's main loop reads them and updates the record, so that it can renew
-the leases of a process that is too busy to do so, and requeue the jobs of one that has crashed.
+The record lets the supervisor renew the leases of a process that is too busy to do so, and requeue the jobs of one that has
+crashed. `worker/reports.py` lists the reports.
 
-A process *holds* a job from its claim until it has settled or requeued the job. Whether a held job has started is known
-from two sources. The reports say so with a delay. The *scoreboard*, which is memory shared with the process, lists the
-running jobs without delay, but forgets a job as soon as its run ends.
+Whether a job has started is known from two sources. The reports say so with a delay. The scoreboard in shared memory lists
+the running jobs without delay, but forgets a job as soon as its run ends.
 
 The record is updated for every job, so it stores plain tuples and ids. `HeldJob` objects are built only on request.
 """
@@ -34,8 +33,7 @@ class HeldJob(NamedTuple):
     running: bool | None = None  # from the scoreboard alone, and None if that is not reliable
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `DeliveryIdentity`
     # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
-    # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark, which records in
-    # advance that a Celery task has started.
+    # idempotent handler's claim on its event. It is "mark" if the claim has recorded the job's start in advance.
     constraint: str | None = None
 
     @property
@@ -169,11 +167,10 @@ class ReportedState:
             )
         return jobs
 
-    # --- Record one kind of report each. `_` is the content of a report that has nothing to add to its kind. ---
+    # --- Record one kind of report each ---
 
     def _on_claimed(self, report: ClaimReport) -> None:
         for claimed_at, jobs in report.items():
-            # After an exit, this time tells which of the jobs in the database were claimed too late to be reported.
             self.last_claimed_at = max(self.last_claimed_at, claimed_at or 0)
             for job in jobs:
                 id = job[0]  # A `ClaimedJob` is (id, delivery, suspect, constraint).

@@ -4,18 +4,9 @@ The supervisor's main loop, which starts, monitors, replaces and stops the worke
 A single thread waits for reports, process exits, signals and its next deadline. That thread never uses the database, so
 it always responds to signals. Background threads in `recovery.py` and `lease_renewal.py` do the database work.
 
-- A *seat* is the place of one of the `--processes` worker processes. It keeps its name and its restart backoff while
-  its processes come and go.
-- A process *recycles* when it reaches a limit such as `--max-jobs`: it stops claiming and asks to be replaced. It then
-  drains beside its replacement, and is supervised in a copy of its seat until it exits.
-- A *repair* is the cleanup in the database after a process that may have left jobs or leases behind.
-- Three *monitors* watch each process. They report a stall, renew its leases while a C call holds the GIL, and kill it at a
-  job's hard limit.
-- The shutdown *stages* follow each other in this order: RUN (no shutdown), DRAIN (running jobs get the grace period), NOW
-  (they are interrupted) and KILL.
-
-`supervised` is the handle on a worker process, and `supervised.reported` is what that process has reported. All times are
-by the monotonic clock.
+Each of the `--processes` worker processes has a `Seat`, which keeps its name and its restart backoff while processes come
+and go. A process that reaches a limit such as `--max-jobs` asks to be recycled. It then drains beside its replacement, and
+is supervised in a copy of its seat until it exits. All times are monotonic.
 """
 
 from __future__ import annotations
@@ -104,7 +95,7 @@ class Seat:
         supervised = self.supervised
         if supervised is None or not supervised.reported.is_recycling:
             return
-        # Without a limit, long jobs could multiply the processes. The main loop tries again after one of them has exited.
+        # The main loop tries again after one of these has exited.
         if len(self.draining) >= MAX_DRAINING_PROCESSES:
             return
 
@@ -180,7 +171,7 @@ class Supervisor:
         self._shutdown = shutdown or shutdown_requests()
 
         # The two threads that use the database.
-        self._repairs = RepairLoop(repairer or DatabaseRepairs(), wake_supervisor=self._shutdown.poke)
+        self._repairs = RepairLoop(repairer or DatabaseRepairs(), wake_supervisor=self._shutdown.wake_main_thread)
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
 

@@ -6,10 +6,8 @@ therefore measures the time since the process last reported its state, and then 
 responds, it sends a signal whose handler (faulthandler) does not need the GIL. That is the last resort, because reading
 the frames of running threads can crash the process.
 
-A process counts as *stalled* once it has been silent for the length of a lease. The supervisor's main loop calls
-`Watchdog.check()`, which never waits: it returns the time at which it wants to be called again.
-
-The watchdog only reports. `lease_renewal.py` renews the leases, and `hard_timeouts.py` enforces timeouts.
+The watchdog only reports, once the process has been silent for the length of a lease. `lease_renewal.py` renews the leases,
+and `hard_timeouts.py` enforces timeouts.
 """
 
 from __future__ import annotations

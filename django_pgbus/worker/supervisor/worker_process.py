@@ -4,19 +4,11 @@ The supervisor's handle on a worker process (`SupervisedProcess`), and the entry
 The supervisor's main loop uses the handle, so after the start none of its reads waits for the process. The two processes
 share three pipes:
 
-- *reports*: the process says which jobs it holds and how it is doing. `reported` is the record of these reports.
-- *stacks*: the supervisor asks for the stack traces of the process's threads, and reads them.
-- *echoes*: Python's C signal handler writes a byte for each signal, even while a C call holds the GIL.
+- reports: the process says which jobs it holds and how it is doing.
+- stacks: the supervisor asks for the stack traces of the process's threads, and reads them.
+- echoes: Python's C signal handler writes a byte for each signal, even while a C call holds the GIL.
 
-They also share two pieces of memory (`worker/shared_memory.py`), which stay readable if the process hangs or crashes:
-
-- The *scoreboard* lists the ids of the running jobs.
-- The *vitals* hold the runs' hard timeouts, and the times at which the process answered a ping and at which the
-  supervisor renewed its leases. A *ping* is a signal that tests whether the process is alive (`lease_renewal.py`).
-
-A *program* is a subprocess that a job has started. It inherits the process's *marker*, a value by which it can be found
-even if it leaves the process group. The *guard* is a shell that waits for the process to exit. The *sentinel* is a
-descriptor that becomes readable at that exit.
+They also share memory (`worker/shared_memory.py`), which stays readable if the process hangs or crashes.
 """
 
 from __future__ import annotations
@@ -90,9 +82,8 @@ class SupervisedProcess:
         self.state_reported_at = self.started_at
         self.successful_heartbeat_at = self.started_at
         self.stacks = bytearray()
-        self.sentinel_fired = False
+        self.sentinel_fired = False  # The sentinel is a descriptor that becomes readable when the process exits.
 
-        # The ends named `their_...` go to the new process.
         our_reports, their_reports = _spawn.Pipe(duplex=False)
         self._stacks, their_stacks = _spawn.Pipe(duplex=True)
         os.set_blocking(self._stacks.fileno(), False)
@@ -201,7 +192,7 @@ class SupervisedProcess:
         Send `PING_SIGNAL` to find out whether the process is busy or frozen.
 
         Unless the process is frozen, its C signal handler writes a byte to a pipe (the echo). If it can get the GIL,
-        its Python handler responds too (the answer). A process that echoes but does not answer is *busy* in a C call.
+        its Python handler responds too (the answer). A process that echoes but does not answer is busy in a C call.
         """
         self.has_echoed()  # Empty the pipe, so that the echo of an earlier signal is not taken for this one.
         self._signal(PING_SIGNAL)
