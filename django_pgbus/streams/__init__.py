@@ -6,7 +6,7 @@ in a worker, and `consuming/fence.py` keeps a cursor from passing an entry that 
 
 `Stream.append` writes an entry in the caller's transaction. Committed entries keep their order until retention removes
 them. Each consumer group has a cursor that records its progress. Workers lease ranges of entries, call the group's
-handler, and commit each range. An entry that fails becomes a *retry entry*, a row that is retried separately. A group
+handler, and commit each range. An entry that fails becomes a retry entry, a row that is retried separately. A group
 that is added later, or rewound, reads the entries that are still stored.
 
 Guarantees (docs/architecture/streams.md has the proofs):
@@ -17,14 +17,7 @@ Guarantees (docs/architecture/streams.md has the proofs):
 - Every entry is handled at least once. What a `transactional` handler writes to this database is committed exactly
   once.
 
-Terms used in this package:
-
-- *log*: the table that stores the entries of one stream.
-- *head*: the last position that the stream's sequence has issued, whether or not its entry is committed.
-- *range*: the positions (low, high] that one worker has leased.
-- *gap*: a position without a visible entry. Its transaction is still running or has rolled back.
-- *final*: a position is final once its transaction has ended, so that it can no longer change from a gap to an entry.
-- *appender*: a running transaction that has taken a position from the stream's sequence.
-- *epoch*: the cluster and the sequence for which a cursor's positions are valid. A group halts if either changes.
-- *entries of a key*: the retry entries with one ordering key, which wait behind each other.
+docs/glossary.md defines the terms. Two more appear in this package: an appender is a running transaction that has taken
+a position from the stream's sequence, and a cursor's epoch is the cluster and the sequence for which its positions are
+valid.
 """

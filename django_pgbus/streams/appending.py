@@ -3,10 +3,7 @@ Append entries to a stream with one statement in the caller's transaction.
 
 Appends normally do not wait for each other or for consumers. If the partition for its position is missing, an append
 creates the partition and tries again. Inside the caller's transaction the insert uses a savepoint, so that this failure
-does not abort the transaction. It skips the savepoint if the partition certainly exists. The stream's `headroom` decides
-that, from the positions that this process's appends record in it.
-
-After the commit, the append notifies the workers that consume the stream. A variable `log` identifies the stream's table.
+does not abort the transaction. It skips the savepoint if the partition certainly exists (see `logs.Headroom`).
 """
 
 from __future__ import annotations
@@ -104,11 +101,9 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
             else:
                 raise
         else:
-            # The insert has succeeded. Notify the stream's workers once the entries are committed.
-            after_commit(log.id, log.headroom.position)
+            notify_after_commit(log.id, log.headroom.position)
             return result
 
-    # The last attempt returns or raises.
     raise AssertionError("unreachable")
 
 
@@ -154,13 +149,13 @@ class _StreamWakeHook(CommitHook):
 
     def run(self) -> None:
         """Send the notifications."""
-        # After a recent notification, workers poll for a while, so a short transaction may skip its own (`coalesced`).
-        # As for jobs, a long one always sends it.
+        # After a recent notification, workers poll for a while, so a short transaction may skip its own. As for jobs, a
+        # long one always sends it.
         is_short = time.monotonic() - self.began < wake.COALESCE_SECONDS
         _wake(self.streams, coalesced=is_short)
 
 
-def after_commit(stream: int, position: int) -> None:
+def notify_after_commit(stream: int, position: int) -> None:
     """
     Notify the stream's workers after the caller's transaction commits, unless they are polling anyway.
 
@@ -206,7 +201,6 @@ def _wake(streams: dict[int, int], *, coalesced: bool) -> None:
     """
     added = []
     for stream, position in sorted(streams.items()):
-        # `wake` remembers its recent notifications under this key. The workers receive only `notification`.
         coalescing_key = ("stream", stream)
         notification = ["stream", stream]
         added.append((coalescing_key, position, notification))

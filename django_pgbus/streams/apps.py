@@ -1,10 +1,9 @@
 """
 What the streams feature does when Django starts, after `migrate` and during `loaddata`.
 
-The app's configuration (`django_pgbus/apps.py`) calls the public functions. Most others are signal receivers that make
-fixtures loadable, and act only if `raw` is true, which means that Django is saving an object from a fixture. A fixture has
-the rows of streams, groups and cursors, but no entries, because a stream's table is not a model. Its rows may also
-collide with those that `migrate` has just created from the declarations in code.
+Most functions are signal receivers that make fixtures loadable. A fixture has the rows of streams, groups and cursors,
+but no entries, because a stream's table is not a model. Its rows may also collide with those that `migrate` has just
+created from the declarations in code.
 """
 
 from __future__ import annotations
@@ -63,7 +62,7 @@ def _declare_streams(using: str) -> list[str]:
     from django_pgbus.streams import declarations, stream
 
     new_names = []
-    # `stream.streams` holds the streams that this code declares. Most are stored already, and need no transaction.
+    # Most streams are stored already, and need no transaction.
     for name in declarations.changed_streams(list(stream.streams), migrates=True):
         # Do not shorten the retention while another release, whose workers may still run, declares a longer one.
         keeps_retention = declarations.is_retained_longer(name, migrates=True)
@@ -135,7 +134,7 @@ def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> N
                 f"{other.pk}, which is in use. Load into a freshly migrated database, or leave streams out of the fixture."
             )
 
-        # The other stream was never appended to, so nothing is lost. Remove its table, its cached id and its row.
+        # The other stream was never appended to, so nothing is lost.
         logs.drop(other.pk)
         logs.forget(other.name)
         other.delete()
@@ -192,5 +191,4 @@ def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> Non
 
     has_entries = bool(logs_sql.READ.of(stream_id).tuples(after=0, limit=1))
     if not has_entries:
-        # `claimed` is the last position that the group has taken, so the next entry gets a higher one.
         advance(f"{log_table(stream_id)}_position", instance.claimed)

@@ -1,16 +1,13 @@
 """
 Tell `releases/` what this code declares about streams and consumer groups, and decide whose options are stored.
 
-The database holds one set of options for each stream and group, but during a deploy two releases of the project may declare
-different ones. A declaration's *terms* are those options, as JSON values. Only the releases that are *in use* count: a
-release is *running* while a worker runs it, and *awaited* from its `migrate` until its first worker starts.
+The database holds one set of options (`Terms`) for each stream and group, but during a deploy two releases of the
+project may declare different ones. Only the releases in use count: those that a worker runs, and those that are
+migrated and await their first worker.
 
 - A group gets the terms of the release that takes precedence, which is normally the one deployed last.
 - A stream gets the longest retention, because deleted entries do not come back. `removed_retention.py` ends one that
   no release declares any more.
-
-A `view` is what this process has read about the stored releases. Besides those in use, the releases *in force* include any
-that ran recently and has not been replaced. A parameter `migrates` is true if the caller is `migrate`.
 """
 
 from __future__ import annotations
@@ -112,7 +109,6 @@ def newer_terms(kind: Kind, name: str) -> Terms | None:
         return None
 
     view = _view_of_worker()
-    # A fingerprint identifies a release, and `own` describes the code of this process.
     own_release = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
     prevailing = _prevailing_declaration(view, kind, name)
     if prevailing is None or own_release is None:  # There is nothing to compare.
@@ -153,7 +149,6 @@ def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[s
         if name not in stored_retentions:  # The stream or its table is missing.
             return True
 
-        # UNSET means that this code specifies no retention, and so has none to store.
         declared_retention = streams[name].retention if name in streams else UNSET
         if declared_retention is UNSET or declared_retention == stored_retentions[name]:
             return False
@@ -184,8 +179,7 @@ def terms_in_force(kind: Kind) -> dict[str, Terms]:
 
 def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.StoredDeclaration | None:
     """Return the declaration of a stream or group whose terms apply, or None if no release in use declares it."""
-    # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases (RUNNING is
-    # the only higher state).
+    # The declarations come in order of precedence. RUNNING is the only higher state.
     in_use = [found for found in view.in_force(kind.name, name) if found.release.state >= known.State.AWAITED]
     if kind is not STREAMS:
         return in_use[0] if in_use else None
@@ -228,7 +222,6 @@ def import_groups() -> None:
 
     `consumer_of()` imports only the handler's module, and would miss a group that is declared in another one.
     """
-    # DISCOVERED names the modules to import from each app. No signal is sent for one whose import fails.
     autodiscover(own.DISCOVERED, send_signal=False)
 
 

@@ -3,9 +3,9 @@ The statements that declare, pause and rewind consumer groups, restart halted on
 
 A group's cursor has two positions. Workers have taken all entries up to `claimed`, and finished all up to `committed`.
 
-Both `migrate` and workers declare groups. A group is *awaited* while only `migrate` has declared it, which its row records
-as `awaited_at = declared_at`. A worker of any release changes `declared_at`, and so ends that state. If a failed deploy
-leaves a group awaited for days, retention stops keeping entries for it.
+Both `migrate` and workers declare groups. A group awaits its first worker while `awaited_at = declared_at`. A worker of
+any release changes `declared_at`, and so ends that state. If a failed deploy leaves a group awaited for days, retention
+stops keeping entries for it.
 
 In a `LogStatement`, `pgbus_stream_0` stands for the stream's table. `= ANY (ARRAY[...])` and `OFFSET 0` only steer the
 planner.
@@ -91,8 +91,7 @@ CONFIRM_GROUPS = Statement(
 # Gives existing groups the options of the release in force. A sweep runs it, and passes those options in `groups`, with
 # names of the form STREAM/GROUP. A locked group is skipped, and left for the next sweep.
 #
-# `outdated` locks up to `limit` groups whose stored options differ. `keyed` and `routes` say whether a group has a `key`
-# and a `route_to`.
+# `outdated` locks up to `limit` groups whose stored options differ.
 SET_GROUP_OPTIONS = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups

@@ -5,12 +5,8 @@ The table is named `pgbus_stream_<id>`, after the id of the stream's row in pgbu
 and has its own sequence. The row, the table and the sequence are created in one transaction. `faults()` checks the
 properties of the table that the proof in docs/architecture/streams.md depends on.
 
-Every append calls `find()`, which caches the table's id, and asks the table's `Headroom` whether it needs a savepoint.
-A table is *orphaned* if it has no row in pgbus_streams. Django's `flush` leaves such tables behind, because it only
+A table is orphaned if it has no row in pgbus_streams. Django's `flush` leaves such tables behind, because it only
 empties the tables of models. A parameter `stream` is a stream's id, and `size` its partition size.
-
-A statement's `count()` executes a write, and returns the number of rows that it has changed.
-In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -58,7 +54,7 @@ class Headroom:
         self.position = 0  # the last position that this process appended
         self._partitions_end = 0  # the first position from there on that has no committed partition
 
-        # When each of the two was last updated, by time.monotonic(). Minus infinity means never.
+        # When each of the two was last updated, by time.monotonic().
         self._position_seen_at = float("-inf")
         self._partitions_read_at = float("-inf")
 
@@ -137,7 +133,6 @@ def find(name: str) -> StreamTable:
     if is_test_run():
         _forget_earlier_test(key)
 
-    # A stream that is not cached counts as expired.
     log, cached_until = _known.get(key, (None, 0.0))
     if log is not None and time.monotonic() < cached_until:
         return log
@@ -265,10 +260,10 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
         return False
 
     # A sweep may be deleting entries by the previous, shorter retention. Wait for it, so that none are deleted by that
-    # value once the caller goes on. keep_entries() does the waiting, by taking the lock that such a sweep holds.
+    # value once the caller goes on.
     row = logs_sql.FIND.row(name=name)
     if row is not None:
-        partitions.keep_entries(row.id)
+        partitions.block_retention(row.id)
     return True
 
 
@@ -371,8 +366,8 @@ def _faults(row: Any) -> Iterable[str]:
 
 def _create(stream: int, name: str, size: int) -> None:
     """Create a stream's table, its sequence, partition 0 and the spare partitions after it."""
-    # If another role owns the tables of pgbus, it must own this one too, so its SECURITY DEFINER function creates it.
-    if partitions.needs_functions("pgbus_streams"):
+    # The role that owns the tables of pgbus must own this one too, so its SECURITY DEFINER function creates it.
+    if partitions.is_owned_by_other_role("pgbus_streams"):
         logs_sql.CREATE_LOG.tuples(stream=stream)
     else:
         _create_table(stream, name, size)

@@ -4,10 +4,9 @@ The SQL statements for streams and their tables. `sql.py` lists the modules for 
 Appends and reads take no row locks. A transaction that creates or drops partitions locks the stream's row in
 pgbus_streams. Sweeps skip a stream whose row is locked. An append that finds no partition waits for that lock.
 
-A *log* is the table of one stream, `pgbus_stream_<id>`. Its sequence is `<log>_position`, and its partitions are
-`<log>_p<number>`. The parameter `log` is that table's name, `stream` is the id, and the alias `log` is the stream's row in
-pgbus_streams. In a `LogStatement`, `pgbus_stream_0` is a placeholder for the table's name. A stream's *head* is the last
-position that its sequence has issued.
+A stream's table, its log, is `pgbus_stream_<id>`. Its sequence is `<log>_position`, and its partitions are
+`<log>_p<number>`. The parameter `log` is that table's name, `stream` is the id, and the alias `log` is the stream's row
+in pgbus_streams. `head` is the last position that the sequence has issued.
 
 A locking SELECT has an ORDER BY even for one row, because a test requires a lock order of every one that may wait.
 """

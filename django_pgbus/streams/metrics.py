@@ -1,9 +1,4 @@
-"""
-The metrics of streams and their consumer groups, which `read()` collects at each scrape.
-
-A metric's `value` gets a `stats.StreamState` or a `stats.GroupState`. `bounded` marks a count that stops at a limit.
-`readings.set_each()` records several metrics for one such object, with the label values that follow it.
-"""
+"""The metrics of streams and their consumer groups, which `read()` collects at each scrape."""
 
 from __future__ import annotations
 
@@ -119,7 +114,7 @@ def read(readings: Readings) -> None:
     for stream in shown:
         readings.set_each(OF_STREAMS, stream, stream.name)
 
-    # `first()` limits the groups of all streams together, and adds the rest to `left_out`.
+    # The limit applies to the groups of all streams together.
     all_groups = ((stream.name, group) for stream in shown for group in stream.groups)
     for stream_name, group in readings.first(all_groups):
         readings.set_each(OF_GROUPS, group, stream_name, group.name)

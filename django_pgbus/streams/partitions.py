@@ -10,11 +10,7 @@ process crashes between the two steps, the next sweep drops the detached table.
 
 A role that does not own the table does all this through SECURITY DEFINER functions, which a migration creates.
 
-The callers are the sweeps (`sweeps.py`), and appends that find no partition. Throughout, `stream` is a stream's id, `size`
-its partition size, and `number` the k of a partition. The *head* is the last position that the stream has issued. The
-*retention lock* is an advisory lock that a sweep holds while it decides which entries have expired and removes them.
-
-In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
+A parameter `stream` is a stream's id, and `size` its partition size.
 """
 
 from __future__ import annotations
@@ -107,7 +103,7 @@ def run_ddl(statements: Iterable[str]) -> None:
             execute(cursor, statement)
 
 
-def needs_functions(table: str) -> bool:
+def is_owned_by_other_role(table: str) -> bool:
     """Return whether another role owns the table, so that this role must alter it through SECURITY DEFINER functions."""
     return bool(logs_sql.NEEDS_FUNCTIONS.row(table=table).needs_functions)
 
@@ -212,16 +208,14 @@ def attach(stream: int, size: int, number: int) -> bool:
     if logs_sql.IS_ATTACHED.row(table=name).is_attached:
         return False
 
-    # Another role owns the table. Its SQL function takes the same steps as the code below.
-    if needs_functions(parent):
+    # The owner's SQL function takes the same steps as the code below.
+    if is_owned_by_other_role(parent):
         logs_sql.ATTACH_PARTITION.tuples(stream=stream, number=number)
         return True
 
     # Create the table first, because layout_statements() looks it up in the catalog.
     run_ddl([f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)"])
 
-    # Before it is attached, give the table what it does not get from its parent: the default for its position, its replica
-    # identity, and the trigger that takes a transaction id before each insert.
     low = number * size
     upper = (number + 1) * size
     run_ddl(
@@ -262,15 +256,14 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
     Two processes may call this at the same time. Locks: streams (skipping), stream_groups.
     """
-    # If another role owns the table, this one can only alter it through that role's SQL functions.
-    uses_functions = needs_functions(log_table(stream))
+    via_owner_functions = is_owned_by_other_role(log_table(stream))
 
     def find_expired() -> list[Any]:
         return _expired(attached(stream), size, kept_from)
 
     # Detach first. Inside the caller's transaction, `transition()` does that instead.
     if in_autocommit():
-        _detach_unless_busy(stream, find_expired, uses_functions=uses_functions)
+        _detach_unless_busy(stream, find_expired, via_owner_functions=via_owner_functions)
 
     def transition() -> int:
         """Drop the expired partitions that are detached, including any that a crash has left behind."""
@@ -287,12 +280,12 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
             # Inside the caller's transaction, nothing has been detached yet. If another session has the retention lock,
             # leave that for the next call.
             if not is_own_transaction and try_retention_lock(stream):
-                _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
+                _detach_plainly(stream, find_expired(), via_owner_functions=via_owner_functions)
 
             detached = logs_sql.DETACHED.rows(log=log_table(stream))
             expired = _expired(detached, size, kept_from)
             for row in expired:
-                _drop_detached(stream, row.number, uses_functions=uses_functions)
+                _drop_detached(stream, row.number, via_owner_functions=via_owner_functions)
 
             if expired:
                 signals.partitions_dropped.send_robust(sender=None, stream=locked_row.name, count=len(expired))
@@ -313,17 +306,13 @@ def _expired(partition_rows: Iterable[Any], size: int, kept_from: Callable[[], i
     return expired[:MAX_DROPS_PER_CALL]
 
 
-def _detach_unless_busy(stream: int, find_expired: Callable[[], list[Any]], *, uses_functions: bool) -> None:
-    """
-    Detach the partitions that `find_expired()` returns. Call this outside a transaction.
-
-    `uses_functions` says that another role owns the table, so that only its SQL functions can alter it.
-    """
+def _detach_unless_busy(stream: int, find_expired: Callable[[], list[Any]], *, via_owner_functions: bool) -> None:
+    """Detach the partitions that `find_expired()` returns. Call this outside a transaction."""
     try:
         # DETACH PARTITION CONCURRENTLY cannot run inside an SQL function. It also needs session settings and locks,
         # which a connection pooler does not keep between transactions.
-        if uses_functions or is_pooled(connections[database()]):
-            _detach_with_short_lock(stream, find_expired, uses_functions=uses_functions)
+        if via_owner_functions or is_pooled(connections[database()]):
+            _detach_with_short_lock(stream, find_expired, via_owner_functions=via_owner_functions)
         else:
             _detach_concurrently(stream, find_expired)
     except DatabaseError as error:
@@ -338,15 +327,14 @@ def _detach_concurrently(stream: int, find_expired: Callable[[], list[Any]]) -> 
         if not has_lock:
             return
         for row in find_expired():
-            # `is_pending` means that an earlier detach was interrupted. Finishing that one can block appends while it
-            # waits, so it gets the short timeout.
+            # Finishing an interrupted detach can block appends while it waits, so it gets the short timeout.
             timeout = SHORT_LOCK_TIMEOUT if row.is_pending else LOCK_TIMEOUT
             with _session_lock_timeout(timeout):
                 record_dropped(stream, partitions=row.number + 1)
                 _detach_as_owner(stream, row, option="CONCURRENTLY")
 
 
-def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], *, uses_functions: bool) -> None:
+def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], *, via_owner_functions: bool) -> None:
     """
     Detach the expired partitions in one transaction with a short lock timeout, because appends are blocked while it waits.
 
@@ -356,15 +344,15 @@ def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], 
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
         locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
         if locked_row is not None and try_retention_lock(stream):
-            _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
+            _detach_plainly(stream, find_expired(), via_owner_functions=via_owner_functions)
 
 
-def _detach_plainly(stream: int, partition_rows: Sequence[Any], *, uses_functions: bool) -> None:
+def _detach_plainly(stream: int, partition_rows: Sequence[Any], *, via_owner_functions: bool) -> None:
     """Detach partitions in the current transaction, which blocks the stream's appends until it ends."""
     if partition_rows:
         record_dropped(stream, partitions=partition_rows[-1].number + 1)
     for row in partition_rows:
-        if uses_functions:  # Another role owns the table.
+        if via_owner_functions:
             logs_sql.DETACH_PARTITION.tuples(stream=stream, number=row.number)
         else:
             _detach_as_owner(stream, row)
@@ -378,8 +366,8 @@ def _detach_as_owner(stream: int, partition_row: Any, option: str = "") -> None:
     run_ddl([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, partition_row.number)} {option}"])
 
 
-def _drop_detached(stream: int, number: int, *, uses_functions: bool) -> None:
-    if uses_functions:  # Another role owns the table.
+def _drop_detached(stream: int, number: int, *, via_owner_functions: bool) -> None:
+    if via_owner_functions:
         logs_sql.DROP_PARTITION.tuples(stream=stream, number=number)
     else:
         run_ddl([f"DROP TABLE IF EXISTS {partition(stream, number)}"])
@@ -407,7 +395,7 @@ def _session_lock_timeout(timeout: str) -> Iterator[None]:
 # runs outside a transaction, where no row lock can be held.
 
 
-def keep_entries(stream: int) -> None:
+def block_retention(stream: int) -> None:
     """Keep this stream's expired entries from being deleted until the transaction ends. Waits for a deletion in progress."""
     logs_sql.KEEP_ENTRIES.tuples(stream=stream)
 

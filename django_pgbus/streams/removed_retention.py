@@ -50,7 +50,7 @@ def _end(removal: _Removal) -> bool:
             )
             if row is None or not row.has_ended:
                 return False
-            partitions.keep_entries(row.id)  # Wait for a sweep that is still deleting entries.
+            partitions.block_retention(row.id)  # Wait for a sweep that is still deleting entries.
             return True
 
     return retrying(transition)

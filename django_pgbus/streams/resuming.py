@@ -1,16 +1,13 @@
 """
 Let a consumer group go on after its stream has moved to another cluster or sequence, if the stream is intact.
 
-Positions only have a meaning in one sequence of one cluster, which a cursor records as its *epoch*. A restore, logical
-replication or `TRUNCATE ... RESTART IDENTITY` changes the epoch: the stream has *moved*, and its groups halt. `migrate` and
-the workers then call `resume()`, which lets a group continue only if it would skip no entry.
+Positions only have a meaning in one sequence of one cluster, which a cursor records as its epoch. A restore, logical
+replication or `TRUNCATE ... RESTART IDENTITY` changes the epoch, and the stream's groups halt. `migrate` and the
+workers then call `resume()`, which lets a group continue only if it would skip no entry.
 
-The evidence is the cursor's *anchor*: the position of the last entry that the group has claimed, and the time of that
-claim. An intact stream still has that entry, and no entry up to it is newer than the claim. docs/architecture/streams.md
-lists all checks. The parameters `stream` and `group` are ids.
-
-A statement's `count()` executes a write, and returns the number of rows that it has changed.
-In a worker, `idle_timeout()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
+The evidence is the cursor's `anchor`: the position of the last entry that the group has claimed, and the time of that
+claim. An intact stream still has that entry, and no entry up to it is newer than the claim.
+docs/architecture/streams.md lists all checks.
 """
 
 from __future__ import annotations
@@ -42,7 +39,7 @@ def resume(group: int) -> bool:
     Locks: stream_cursors.
     """
     cursor = _moved_cursor(group)
-    if cursor is None:  # The stream has not moved.
+    if cursor is None:
         return False
 
     # A group also halts if another version of pgbus has written its cursor, or if the stream's sequence or triggers are
@@ -109,7 +106,7 @@ def anchor_all() -> int:
     """
     anchored = 0
 
-    # Of all groups (`group=None`) whose stream has not moved, this lists those whose anchor is missing or behind the cursor.
+    # These are the cursors whose anchor is missing or behind them.
     for cursor in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
         with transaction.atomic(using=database()), idle_timeout():
             # A cursor that a worker has locked is left for the next call.

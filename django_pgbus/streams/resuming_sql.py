@@ -1,7 +1,7 @@
 """
 The statements that check whether a stream is intact after it has moved to another cluster or sequence (see `resuming.py`).
 
-A cursor's `epoch` is "<the cluster's system identifier>/<the file of the stream's sequence>". The stream has *moved* if
+A cursor's `epoch` is "<the cluster's system identifier>/<the file of the stream's sequence>". The stream has moved if
 either part differs from the current one. `claimed` is the last position that the group has taken. `anchor` is the last
 position up to there that had an entry, or 0 if there was none, and `anchored_at` is when that was recorded.
 

@@ -2,9 +2,8 @@
 Run the job of a stream entry that was routed into a queue, by calling the handler of the entry's group.
 
 A group with `route_to` makes one job of each entry. The job's task is the handler's path, its topic is the group's name
-(STREAM/GROUP), and its payload contains the entry. The engine loads the handler through `LOADERS`, and then runs the job
-like any other. In this module, a `Consumer` is one `@consume` declaration: a group, its handler and its options.
-An `Invocation` is the engine's record of one run of a job, and its `delivery` is the claimed job.
+(STREAM/GROUP), and its payload contains the entry. The engine loads the handler through `LOADERS`, and then runs the
+job like any other.
 """
 
 from __future__ import annotations
@@ -75,7 +74,6 @@ class RunnableEntry(Runnable):
 
     def open(self, invocation: Invocation, worker: str) -> None:
         """Decode the stream entry stored in the job, and make it the handler's argument."""
-        # That field holds what the run is about: a task's result, an event, or here the entry.
         invocation.result_or_event = entry_in(invocation.delivery)
         if self._takes_list:  # The group has been given a `batch_size` since it routed this entry.
             invocation.args = ([invocation.result_or_event],)
@@ -126,7 +124,7 @@ def entry_in(delivery: Delivery) -> Entry:
     assert delivery.topic is not None
     match payload.decode_value(delivery.payload):
         case {"position": int(position), "at": int(appended_at), "payload": body}:
-            stream, _, _ = delivery.topic.partition("/")  # The topic is STREAM/GROUP.
+            stream, _, _ = delivery.topic.partition("/")
             # `appended_at` is in microseconds since 1970. The job's attempts are those of the entry.
             return Entry(stream, position, body, appended_at, delivery.attempts)
     raise InvalidPayload(

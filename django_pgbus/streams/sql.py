@@ -93,7 +93,7 @@ IS_NOT_BACKING_OFF = """NOT EXISTS (
           )"""
 
 
-def keeps_place(entry: str) -> str:
+def holds_up_key(entry: str) -> str:
     """
     Return the condition that later entries with its key wait for the row `entry` of pgbus_stream_exceptions.
 

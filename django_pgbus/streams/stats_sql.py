@@ -1,10 +1,10 @@
 """
-The read-only statements behind `stats.py`. Each reads a bounded number of rows, except `RETRY_ENTRIES`.
+The read-only statements behind `stats/`. Each reads a bounded number of rows, except `RETRY_ENTRIES`.
 
 Entries are always looked up by position, so the index on it serves every query on a stream's table. The number of
 entries is estimated: from planner statistics for full partitions, and from the issued positions for the current one.
 
-- In a `LogStatement`, `pgbus_stream_0` stands for a stream's table, its *log*. `of_each()` joins one copy for each stream
+- In a `LogStatement`, `pgbus_stream_0` stands for a stream's table, its log. `of_each()` joins one copy for each stream
   with UNION ALL. All copies get the same lookups (`asked`), and each picks its own by `asked.log = 'pgbus_stream_0'`.
 - A count reads up to `limit` + 1 rows. The extra row shows that there are more.
 - `pgbus_stream_exceptions` holds retry entries, whose status is 'ready' or 'running', and dead letters ('dead').
@@ -14,7 +14,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.claiming_sql import WITH_APPENDERS
 from django_pgbus.streams.logs_sql import LogStatement
-from django_pgbus.streams.sql import is_halting, keeps_place
+from django_pgbus.streams.sql import holds_up_key, is_halting
 
 # --- streams ----------------------------------------------------------------------------------------------
 
@@ -431,8 +431,7 @@ _COUNT_RETRYING = f"""
             LIMIT %(limit)s::int + 1
         ) AS counted
 """
-# For each of `groups`, counts the entries that have failed and will be retried, among at most `max_scanned` retry
-# entries.
+# Returns that count for each of `groups`.
 COUNT_RETRYING = Statement(
     sql=f"SELECT groups.id, ({_COUNT_RETRYING}) AS number FROM unnest(%(groups)s::bigint[]) AS groups (id)"
 )
@@ -460,9 +459,7 @@ _MAY_HOLD_ENTRIES = f"""stream.retention IS NOT NULL
 #              Those older than `dead_within` are left out. IS NOT TRUE keeps all of them if that parameter is NULL.
 #   retrying   the entries that have failed and will be retried. A `max_scanned` of 0 skips this count.
 #
-# `may_hold_entries` is true if the stream's retention waits for the group, which is behind and which no worker runs. The
-# caller then checks whether the entries after `committed` have expired. The `key_` columns describe the last failure of
-# the group's key function. `log` is the stream's sequence.
+# The `key_` columns describe the last failure of the group's key function. `log` is the stream's sequence.
 ALARMS = Statement(
     sql=f"""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
@@ -615,7 +612,7 @@ COUNT_BEHIND = Statement(
             WHERE later.group_id = exception.group_id
               AND later.key BETWEEN exception.key AND exception.key
               AND (later.position > exception.position) IS TRUE
-              AND {keeps_place("later")}
+              AND {holds_up_key("later")}
             ORDER BY later.key, later.position
             LIMIT %(limit)s::int + 1
         ) AS counted

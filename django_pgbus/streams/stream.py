@@ -106,10 +106,9 @@ class Stream:
             partition_size=_checked_size(name, partition_size),
         )
 
-        # Merge this declaration with any earlier one of the same stream. Options that contradict each other raise an error.
         earlier = streams.get(name, declared)
 
-        # Remember the first module that specifies the retention, which tells to which app that option belongs.
+        # The first module that specifies the retention tells to which app that option belongs.
         module = earlier.module
         if not module and retention is not UNSET:
             module = _calling_module()
@@ -117,7 +116,6 @@ class Stream:
         streams[name] = replace(
             declared,
             module=module,
-            # `retention=30` means seconds, although days were probably meant. A system check warns of it.
             may_mean_days=earlier.may_mean_days or looks_like_days(retention),
             retention=_merge_option(name, "retention", earlier.retention, declared.retention),
             partition_size=_merge_option(name, "partition_size", earlier.partition_size, declared.partition_size),
@@ -131,7 +129,6 @@ class Stream:
         If the transaction rolls back, the entry is discarded and its position stays unused. Raises InvalidPayload
         (before any SQL runs) or StreamDoesNotExist.
         """
-        # The two strings word the errors for a payload that cannot be stored or is too large.
         return appending.append(self.name, encode_value(payload, "payload", "The payload takes"))
 
     def append_many(self, payloads: Iterable[Any]) -> int:
@@ -164,7 +161,6 @@ class Stream:
 
         rows = self._query(logs_sql.READ, after=after, limit=limit)
 
-        # Each row has the payload as JSON text, and the time of the append in microseconds since 1970.
         return [
             Entry(self.name, position, decode_value(text), at=microseconds) for position, text, microseconds in rows
         ]
@@ -188,7 +184,6 @@ class Stream:
                 f"The stream {self.name!r} has no group {group!r}. A group is created by `migrate` or a worker."
             )
 
-        # The group has finished every entry up to the position `committed`.
         ((committed,),) = group_rows
         entries = max(0, self.head() - committed)
         if not entries:

@@ -208,7 +208,7 @@ class InlineGroup:
         """Pass a claimed range to the handler, and store the result. `CONTROL` replaces a worker's shutdown and timeouts."""
         outcome = handling.handle(self._wrapped_consumer(), held, CONTROL, keys_by_position)
         # The lease is gone if the result is already committed (`ended`), or if it was taken away (`lost`).
-        still_has_lease = not outcome.ended and not outcome.lost
+        still_has_lease = not outcome.is_stored and not outcome.lost
         # After TryLater, keep the lease: `_conclude()` needs it to start the backoff, and then ends it.
         if still_has_lease and outcome.backoff is None:
             # Store how far the handler got (`upto`), and hand back the rest. Read that from the range, because after a
@@ -227,7 +227,7 @@ class InlineGroup:
 
     def _conclude(self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> None:
         """Do what a worker does after a handler's call, and then raise what the test must see."""
-        if outcome.entries and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
+        if outcome.successes and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
             backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
         if (
             outcome.backoff is not None
@@ -237,10 +237,10 @@ class InlineGroup:
             handling.end_lease(held, outcome.upto, outcome.failures)
         # For a single retry entry, `retries.handle_retry()` has sent the signals already. A worker sends all others from its
         # stream loop, which is why that class is the sender.
-        if not held.is_single:
+        if not held.is_single_retry:
             handling.send_failure_signals(StreamLoop, self.consumer, outcome.failures)
 
-        self.succeeded_count += outcome.entries
+        self.succeeded_count += outcome.successes
         self._count_towards_limit(_passed_count(held, outcome, claimed_count))
         self._raise_first_failure(outcome)
 
@@ -332,7 +332,7 @@ def _passed_count(held: Range | RetryEntry, outcome: handling.RangeOutcome, clai
     if outcome.lost or outcome.unknown:
         return claimed_count
     failed_or_snoozed = [failure for failure in outcome.failures if failure.attempts or failure.snoozed]
-    count = outcome.entries + len(failed_or_snoozed)
+    count = outcome.successes + len(failed_or_snoozed)
     # A retry entry can be postponed without a call, because another entry has its ordering key. It may then be claimed again
     # and again, so count each claim, and the limit ends that loop. After TryLater there is no such loop, because the group
     # is not run again.
@@ -369,11 +369,11 @@ class _InlineControl:
     def report_leases(self) -> None:
         """Do nothing, because a test has no supervisor."""
 
-    def limited(self, held: Range | RetryEntry, timeout: float | None) -> AbstractContextManager[None]:
+    def interrupting(self, held: Range | RetryEntry, timeout: float | None) -> AbstractContextManager[None]:
         """Return a context manager that does nothing, because timeouts are not enforced in tests."""
         return nullcontext()
 
-    awaited = limited  # Async handlers have no timeout either.
+    with_hard_limit = interrupting  # Async handlers have no timeout either.
 
     def call_attached(self, function: Callable[[], None]) -> None:
         """Call `function` directly, because consume_stream() has already provided the event loop."""

@@ -31,7 +31,7 @@ class Calm:
         pass
 
     @contextlib.contextmanager
-    def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
+    def interrupting(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield
 
-    awaited = limited
+    with_hard_limit = interrupting

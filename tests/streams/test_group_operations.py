@@ -86,8 +86,10 @@ def test_a_pause_reaches_a_worker_without_a_poll(pause, monkeypatch):
     a_group(handler)
     monkeypatch.setattr(loop.StreamLoop, "_seconds_until_work", lambda self: 3600.0)  # No timer leads to a probe.
     monkeypatch.setattr(loop, "PAUSE_AFTER_CLAIM_SECONDS", 3600.0)
-    recall = GroupRunner.recall
-    monkeypatch.setattr(GroupRunner, "recall", lambda runner: (recall(runner), was_told.set()))
+    hand_back_unstarted = GroupRunner.hand_back_unstarted
+    monkeypatch.setattr(
+        GroupRunner, "hand_back_unstarted", lambda runner: (hand_back_unstarted(runner), was_told.set())
+    )
     with a_worker(**ALL_STREAMS):
         until(lambda: has_begun.is_set() and execute("SELECT FROM pgbus_workers WHERE listening"))
         pause()

@@ -211,7 +211,7 @@ def test_a_running_entry_gets_its_key_and_keeps_its_lease():
     (running,) = claim(token=uuid.uuid4())
     review_after_the_fix()
     assert [one.position for one in claim(token=uuid.uuid4())] == [3]
-    assert retry_entries.done(running)
+    assert retry_entries.complete(running)
     assert [one.position for one in claim(token=uuid.uuid4())] == [2]
 
 

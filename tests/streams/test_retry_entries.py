@@ -227,7 +227,7 @@ def test_a_finished_range_triggers_a_search_before_a_burst_ends(monkeypatch):
     write = ResultWriter.write
 
     def after_a_slow_search_in_vain(self, runner, ended):
-        runner._waits_for_keys, runner._next_full_search = True, time.monotonic() + 0.5
+        runner._waits_for_keys, runner._next_pass_at = True, time.monotonic() + 0.5
         write(self, runner, ended)
         self._next_look = 0.0
 
@@ -296,7 +296,7 @@ def searching(monkeypatch):
 def test_time_spent_waiting_for_a_lock_does_not_lengthen_the_search_backoff(searching):
     one, runner, now = searching
     one._claimer._claim_retries(runner)
-    assert 0 < runner._next_full_search - now[0] <= group_runner.MAX_SEARCH_BACKOFF_SECONDS
+    assert 0 < runner._next_pass_at - now[0] <= group_runner.MAX_SEARCH_BACKOFF_SECONDS
 
 
 def test_an_empty_search_result_is_remembered_during_the_backoff(searching):

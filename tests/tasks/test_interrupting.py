@@ -184,7 +184,7 @@ def test_an_interruption_at_the_edge_of_a_stream_handler_leaves_nothing_armed(de
         raise TaskSuperseded
 
     def call_handler():
-        with runner.limited(delivery, 1000):
+        with runner.interrupting(delivery, 1000):
             watch.disarm = hit
 
     runner = GroupRunner(StreamConsumerFactory(), watch, hit if moment == "start" else lambda: None, lambda: None)

@@ -1,7 +1,7 @@
 """
 Consume a stream: lease ranges of entries, call the handler, and retry entries that failed.
 
-Each worker process has one *stream loop*, a thread that claims entries and stores results for all its consumer groups:
+Each worker process has one stream loop, a thread that claims entries and stores results for all its consumer groups:
 
 - `loop.py` runs the rounds. Begin here.
 - `declaring.py` stores the groups in the database.
@@ -10,7 +10,7 @@ Each worker process has one *stream loop*, a thread that claims entries and stor
 - `standby.py` decides when to leave a group's entries to another process.
 - `routing.py` turns entries into jobs, for a group with `route_to`.
 
-Each group that runs a handler also has a *handler thread*:
+Each group that runs a handler also has a handler thread:
 
 - `group_runner.py` has that thread, and the state of the group in this process.
 - `handling.py` divides the entries of one lease into calls. `retries.py` prepares that for a retry entry.

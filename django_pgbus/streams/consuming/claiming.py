@@ -1,13 +1,8 @@
 """
 Claim new stream entries and due retries for a consumer group. A group with `route_to` has them enqueued as jobs.
 
-The stream loop (`loop.py`) calls `StreamClaimer.claim()` for each group in each round. The group's `GroupRunner`, `runner`,
-says what there may be to claim, and queues the claimed entries for the handler's thread. It learns of new work from the
-*probe*, the read-only statement by which the loop reads the state of all groups.
-
-A group with a `key` function stores the keys of each range with its lease, so that later entries with those keys wait.
-
-The module ends with `StreamLoopState`, which the claimer shares with the loop and with `results.py`.
+The stream loop (`loop.py`) calls `StreamClaimer.claim()` for each group in each round. The group's `GroupRunner` knows
+from the loop's last probe what there may be to claim, and queues the claimed entries for the handler thread.
 """
 
 from __future__ import annotations
@@ -42,16 +37,14 @@ class StreamClaimer:
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
 
-        # After handler calls have failed in this process, it waits before a claim, so that other processes can claim first.
-        # `has_turn()` is False during that head start.
+        # After handler calls have failed here, wait before a claim, so that other processes can claim first.
         has_work = runner.may_have_work or runner.has_expired_range or runner.retries_due_at <= time.monotonic()
         if not runner.standby.has_turn(time.monotonic(), has_work=has_work):
             return False
         if has_work:
             runner.start_threads()  # Do this before the claim, so that no entries are leased if a thread cannot start.
 
-        # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones. `capacity` is the
-        # number of further leases that the handler thread can accept.
+        # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones.
         has_claimed = False
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.retries_due_at <= time.monotonic() and not ranges_are_next:
@@ -67,8 +60,8 @@ class StreamClaimer:
             runner.claimed_retries_last = False
             has_claimed |= self._claim_range(runner)
 
-        # `end_turn()` makes the next claim wait for a new head start, if handler calls are failing here. That is due once
-        # this process runs out of work, and after every claim while other processes are seen at work (`claims_singly`).
+        # If handler calls are failing here, give other processes a new head start: after every claim while they are
+        # seen at work, and otherwise once this process runs out of work.
         if runner.standby.claims_singly or not (has_claimed or runner.busy):
             runner.standby.step_back.end_turn()
         return has_claimed
@@ -82,22 +75,21 @@ class StreamClaimer:
         """
         assert runner.group is not None
 
-        # If the reply is lost, the finished range may or may not be committed. `in_doubt` tells that to the next attempt.
+        # If the reply is lost, the next attempt must know that the finished range may be committed.
         finished_range = runner.finished_ranges[0] if runner.finished_ranges and runner.consumer.key is None else None
-        was_in_doubt = finished_range is not None and finished_range.in_doubt
+        end_was_sent_before = finished_range is not None and finished_range.end_was_sent
         if finished_range is not None:
-            finished_range.in_doubt = True
+            finished_range.end_was_sent = True
 
-        runner.prepare_claim()  # If the last claim stopped at a gap, this decides whether the new one may pass it.
+        runner.prepare_claim()
         token = uuid.uuid4()
-        runner.pending_token = token  # It stays set after an error, so that `find_lost_claim()` can look for the lease.
+        runner.unanswered_claim_token = token  # It stays set after an error, for `find_lost_claim()`.
         sent_at = time.monotonic()
         key_by_position: dict[int, str | None] = {}
         if runner.consumer.key is None:
             claim = self._send_claim(runner, token, finished_range)
         else:
-            # The keys are stored while the cursor is still locked, so the next claim sees them. `idle_timeout()` makes the
-            # server end the transaction if this process freezes with that lock.
+            # The keys are stored while the cursor is still locked, so the next claim sees them.
             with transaction.atomic(using=database()), idle_timeout():
                 claim = self._send_claim(runner, token, finished_range=None, is_first=True)
                 if claim.range is not None:
@@ -109,16 +101,16 @@ class StreamClaimer:
                     # renew it here if more than a heartbeat's interval has passed.
                     now = time.monotonic()
                     if now > sent_at + self._shared.plan.beat:
-                        leases.renew(claim.range.holds, self._shared.plan.lease)
+                        leases.renew(claim.range.lease_ids, self._shared.plan.lease)
                         sent_at = now
-        runner.pending_token = None
+        runner.unanswered_claim_token = None
 
-        if claim.freed:  # The statement has committed the finished range.
+        if claim.has_committed_range:
             self._shared.forget_lease(runner, runner.finished_ranges.popleft(), was_lost=False)
         elif finished_range is not None:
-            # The reply shows that this statement has not committed it, so only an earlier doubt remains. The range stays in
-            # `finished_ranges`, for a later claim or for `ResultWriter.commit_finished_ranges()`.
-            finished_range.in_doubt = was_in_doubt
+            # This statement has not committed the range, though an earlier one may have. A later claim or
+            # `ResultWriter.commit_finished_ranges()` tries again.
+            finished_range.end_was_sent = end_was_sent_before
 
         if claim.needs_probe:  # The cursor was not as expected, for example after a pause or a rewind.
             runner.may_have_work = False
@@ -155,28 +147,26 @@ class StreamClaimer:
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
         """After the database's reply to a claim was lost, check whether the claim committed. If so, handle its entries."""
-        # `pending_token` is the random token of the lease that a claim has asked for. It is None unless that claim has had
-        # no reply. `group` is None while the group has to be looked up again.
-        if runner.pending_token is None or runner.group is None:
+        if runner.unanswered_claim_token is None or runner.group is None:
             return
 
-        claimed_range = leases.find(runner.group, runner.pending_token)
+        claimed_range = leases.find(runner.group, runner.unanswered_claim_token)
         if claimed_range is not None:  # The claim has committed.
             # The time of the claim was not kept, so assume that half of the lease is used up.
             confirmed_at = time.monotonic() - self._shared.plan.lease / 2
             self._shared.take_over(runner, claimed_range, confirmed_at)
-        runner.pending_token = None
+        runner.unanswered_claim_token = None
 
     def _reclaim(self, runner: GroupRunner) -> bool:
         """Take over a range of stream entries whose lease has expired. Return whether there was one."""
         assert runner.group is not None
         token = uuid.uuid4()
-        runner.pending_token = token  # It stays set after an error, so that `find_lost_claim()` can look for the lease.
+        runner.unanswered_claim_token = token  # It stays set after an error, for `find_lost_claim()`.
         sent_at = time.monotonic()
         expired_range = leases.reclaim(
             runner.group, worker=self._shared.worker, lease=self._shared.plan.lease, token=token
         )
-        runner.pending_token = None
+        runner.unanswered_claim_token = None
         if expired_range is None:
             return False
 
@@ -331,10 +321,9 @@ class StreamLoopState:
             handling.release_lost(lease)  # After a failover or a rewind, part of the lease may still exist.
         runner.drop(lease)
 
-        # Entries are handed back if the group had to wait (`recalled`), or if the byte limit kept them from being loaded.
-        # A probe finds them again, and also what is left of a lost lease.
+        # A probe finds the entries that were handed back or not loaded, and what is left of a lost lease.
         _, high = lease.span
-        may_have_left_entries = lease.recalled or was_lost or lease.loaded_upto < high
+        may_have_left_entries = lease.must_hand_back or was_lost or lease.loaded_upto < high
         if may_have_left_entries:
             self.request_probe()
 

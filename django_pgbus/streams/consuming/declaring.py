@@ -1,13 +1,9 @@
 """
 Declare a worker's consumer groups, that is, store them and their streams in the database.
 
-The stream loop (`loop.py`) does this in the thread that claims entries for all groups, so it must not wait long for any one
-of them. If another transaction has locked a group's row, the group is left for a later round. The other groups run
-meanwhile, but a burst does not exit before that group has run too.
-
-`groups.confirm()` deals with all unchanged groups at once, and returns two lists of those that remain. The *changed* ones
-are new or have other options, and each needs its own transaction. The *postponed* ones can already run, but their rows were
-locked, so they must be confirmed again.
+The stream loop (`loop.py`) does this in the thread that claims entries for all groups, so it must not wait long for any
+one of them. A group whose row is locked is left for a later round. The other groups run meanwhile, but a burst does not
+exit before that group has run too.
 """
 
 from __future__ import annotations
@@ -40,14 +36,13 @@ class GroupDeclarer:
     def start(self, consumers: Iterable[Consumer]) -> None:
         """Make a round due for all of these consumers."""
         self._remaining = groups.Unconfirmed(changed=list(consumers), postponed=[])
-        self.due_at = 0.0  # at once
+        self.due_at = 0.0
 
     def run_round(self) -> None:
         """Declare the remaining groups. One that fails for another reason than a lock is reported and dropped."""
-        if self._attempt(self._confirm_unchanged):  # False means that it has met a lock, which ends the round.
+        if self._attempt(self._confirm_unchanged):
             self._declare_changed()
 
-        # Infinity means that no further round is needed.
         is_done = not self._remaining.changed and not self._remaining.postponed
         self.due_at = float("inf") if is_done else time.monotonic() + RETRY_SECONDS
 

@@ -94,7 +94,7 @@ class Fence:
         next_is_unproven = self.settled <= row.claimed < self.head  # `claimed` is the group's cursor.
         # Some worker has saved an observation in the cursor that covers the next position.
         has_stored_observation = row.pending_xid is not None and row.pending_head > row.claimed
-        return bool(next_is_unproven and (has_stored_observation or not self.wants_more))
+        return bool(next_is_unproven and (has_stored_observation or not self.needs_observation))
 
     def check_appenders(self, stream: int, *stored: tuple[int, int | None]) -> int | None:
         """
@@ -131,7 +131,7 @@ class Fence:
         return self.passable == proven
 
     @property
-    def wants_more(self) -> bool:
+    def needs_observation(self) -> bool:
         """
         Return whether to call `observe()` again: positions were issued since its last call.
 

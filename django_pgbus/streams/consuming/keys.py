@@ -1,13 +1,12 @@
 """
 Keep entries with the same key in order: record the keys of each leased range, and find the keys that must wait.
 
-When the stream loop (`loop.py`) claims a range, it calls the group's `key` function for each entry, and stores the keys
-with the lease (`hold()`). Before the handler's thread runs the entries, it asks which of these keys still have an earlier,
-unfinished entry (`blocked()`).
+The stream loop stores the keys of each range with its lease (`hold()`). Before the handler thread runs the entries, it
+asks which of these keys still have an earlier, unfinished entry (`blocked()`).
 
-If the function fails for an entry, that entry gets the *shared key*, `SHARED_KEY`. All such entries thus stay in order
-among themselves. The failure is recorded in the group's cursor, where `pgbus status` reports it. A *review*
-(`FailureReview`) checks whether the function works again, gives those entries their own keys, and clears the record.
+Entries for which the group's `key` function fails get `SHARED_KEY`, and so stay in order among themselves. The failure
+is recorded in the group's cursor, where `pgbus status` reports it, until `FailureReview` finds that the function works
+again.
 """
 
 from __future__ import annotations
@@ -65,7 +64,6 @@ def keys_of_range(consumer: Consumer, held: Range) -> dict[int, str | None]:
     entry_keys = keys_of(consumer, held.rows)
     if entry_keys.last_failure is not None:
         position, exception = entry_keys.last_failure
-        # `count()` executes the statement, which writes the failure to the group's cursor.
         key_sql.RECORD_KEY_FAILURE.execute(
             group=held.group.id, token=held.token, key=SHARED_KEY, position=position, exception=exception
         )
@@ -152,7 +150,6 @@ class FailureReview:
             self._unfinished.add(consumer.name)  # This comes first, so that it also holds if a statement below fails.
             # A group whose `key` option was removed has no function to try, and only needs the record cleared.
             if consumer.key is None or _works_again(consumer, group):
-                # Give some entries their own keys. True means that at least one has got its key in this step.
                 if consumer.key is not None and self._replace_shared_key(consumer, group):
                     return  # More entries may have the shared key, so the review stays unfinished and due.
                 # Clear the record of the failure. The statement keeps it if an entry of the shared key is still unfinished.
@@ -171,7 +168,6 @@ class FailureReview:
             self._continue_after.pop(consumer.name, None)
             return False
 
-        # One statement loads only so many bytes. `beyond_byte_limit` lists the positions that it has left out.
         rows, beyond_byte_limit = loaded(key_sql.READ_POSITIONS.of(group.stream).tuples(positions=list(id_by_position)))
         key_by_id = {}
         with savepoint_per_query(database()):
@@ -180,7 +176,7 @@ class FailureReview:
                 key, error = _try_key_function(consumer, row)
                 if error is None:  # Otherwise the entry keeps the shared key.
                     key_by_id[id_by_position[position]] = key
-        if key_by_id:  # Store the new keys. `count()` executes the statement.
+        if key_by_id:
             key_sql.REPLACE_SHARED_KEY.execute(ids=list(key_by_id), keys=list(key_by_id.values()), key=SHARED_KEY)
 
         # The next step begins with the first entry that this one has not read.
@@ -211,7 +207,6 @@ def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
 
     `lease` is the id of the range's lease. Call this in the transaction that claimed the range.
     """
-    # `count()` executes the write.
     key_sql.HOLD_KEYS.execute(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 

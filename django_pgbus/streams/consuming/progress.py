@@ -1,17 +1,13 @@
 """
 Track which of the entries under one lease are settled, and which of those are not stored yet.
 
-An entry is *settled* once the worker will not call the handler with it again under this lease: its call succeeded or
-failed, or the entry was postponed. The handler's thread records that here. The stream loop reads it, so it can store the
-finished calls even while a later call hangs.
+An entry is settled once the handler will not get it again under this lease: its call succeeded or failed, or it was
+postponed. The handler thread records that here, so that the stream loop can store the finished calls while a later one
+hangs.
 
-A *checkpoint* is one write of the entries that were settled since the previous one. The writer takes it from `Progress`,
-sends it, and calls `confirm()` once it is stored. Until then, the next checkpoint contains the same entries again. The
-stream loop writes *interim* checkpoints while the handler is still at work. A transactional handler's thread instead writes
-one in each call's transaction.
-
-That checkpoint includes the call's own entries, which are called `succeeding`. Their handler has returned, but they are not
-settled until the transaction has committed.
+A checkpoint is one write of the entries that were settled since the previous one. Until `confirm()` says that it is
+stored, the next checkpoint contains the same entries again. The stream loop writes one every second. A transactional
+handler's thread instead writes one in each call's transaction, which includes the call's own entries (`succeeding`).
 """
 
 from __future__ import annotations
@@ -91,7 +87,6 @@ class Progress:
     def interim_checkpoint(self) -> Checkpoint | None:
         """Return what is not stored yet, or None if there is nothing or if the end of the lease is about to store it."""
         with self._lock:
-            # `close()` clears `is_open` when the handler's thread has finished with the lease.
             lease_is_ending = not self.is_open or len(self.settled) == len(self._positions)
             if lease_is_ending or not self._unstored:
                 return None
@@ -122,9 +117,8 @@ class Progress:
         """Build a checkpoint of the unstored entries and of `succeeding`. The caller holds the lock."""
         positions = [*self._unstored, *succeeding]
 
-        # `unsent` gets the entries that the database cannot have stored. One that was in an earlier checkpoint (`sent`) may
-        # be stored, if only the reply was lost. That cannot be true of `succeeding`, the entries of the call that is about
-        # to commit: if an earlier transaction has sent them, it was rolled back.
+        # An entry of an earlier checkpoint may be stored, if only the reply was lost. That cannot be true of
+        # `succeeding`: if an earlier transaction has sent those entries, it was rolled back.
         unsent = set(self._unstored) - self.sent
         unsent.update(succeeding)
         self.sent.update(unsent)
@@ -136,11 +130,7 @@ class Progress:
         )
 
     def _settled_upto(self, succeeding: Sequence[int]) -> int:
-        """
-        Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock.
-
-        `succeeding` has the entries of a call whose transaction is about to commit. They are not in `settled` yet.
-        """
+        """Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock."""
         # If no entry is left, also pass the positions after the last one, which are gaps or need no handling.
         if len(self.settled) + len(succeeding) == len(self._positions):
             return self._loaded_upto  # the lease's last position, unless the byte limit has left entries unread

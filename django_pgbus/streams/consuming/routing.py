@@ -1,13 +1,12 @@
 """
 Route stream entries into queues, one job for each entry, for consumer groups with `route_to`.
 
-Every visible entry is routed immediately, even if a lower position is still missing. Only the group's cursor waits until
-that gap is *final*: the transaction that took the missing position has ended. Entries routed above the cursor are recorded
-in pgbus_stream_routed until the cursor passes them, so no entry is routed twice. The stream loop (`loop.py`) runs each
-routing step as one transaction that locks the cursor.
+Every visible entry is routed immediately, even if a lower position is still missing. Only the group's cursor waits
+until the transaction that took the missing position has ended. Entries routed above the cursor are recorded in
+pgbus_stream_routed until the cursor passes them, so no entry is routed twice. Each step is one transaction that locks
+the cursor.
 
-The `Fence` knows which positions are final. It learns that from *observations*, each of which pairs the stream's *head*
-(its last issued position) with a later transaction id. The cursor has room for one of them (`pending_head`,
+`fence.py` learns from observations when a gap may be passed. The cursor stores one of them (`pending_head`,
 `pending_xid`), so that other workers can use it too.
 """
 
@@ -75,7 +74,6 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, *, system: str) -> R
         raise ConsumeRefused(
             "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
-    # `idle_timeout()` makes the server end the transaction if this process freezes while it has locked the cursor.
     with transaction.atomic(using=database()), idle_timeout():
         return route_in_transaction(consumer, group, fence, system=system)
 
@@ -87,7 +85,6 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     One call takes one range of entries whose lease has expired, and the entries that are due for a retry. Return
     whether any were found. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
-    # `idle_timeout()` makes the server end the transaction if this process freezes while it has locked the leases.
     with transaction.atomic(using=database()), idle_timeout():
         expired_range = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if expired_range is not None:
@@ -96,14 +93,13 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
             if expired_range.loaded_upto < expired_range.high:
                 leases.requeue(expired_range.token, expired_range.loaded_upto)
             else:
-                leases.commit(expired_range.token)  # This deletes the lease, which marks its entries as handled.
+                leases.commit(expired_range.token)
 
         retries = retry_entries.claim(group, limit=MAX_ROUTED_ENTRIES, token=uuid.uuid4(), lease=lease)
-        # A retry entry refers to its stream entry by position. `row` is that entry, or None if it has been deleted since.
         _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
         for retry in retries:
             if retry.row is not None:
-                retry_entries.done(retry)  # The job replaces the retry entry.
+                retry_entries.complete(retry)  # The job replaces the retry entry.
             else:  # The entry has been deleted from the stream, so there is nothing to enqueue.
                 retry_entries.dead_letter(
                     retry,
@@ -145,7 +141,6 @@ def route_in_transaction(consumer: Consumer, group: GroupId, fence: Fence, *, sy
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
 
     # The cursor moves up to the first gap, or further if the gaps are final, but never beyond what this step has covered.
-    # `fence.passable` is the position up to which gaps may be skipped.
     visible = [position for position, _, _, _ in rows]
     to_route, covered_upto = _entries_to_route(rows, scan_bound)
     before_first_gap = _last_contiguous(old_cursor, visible, covered_upto)

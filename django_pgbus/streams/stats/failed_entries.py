@@ -1,7 +1,7 @@
 """
 List the retry entries and dead letters of consumer groups, and read their payloads.
 
-Streams and groups are given by their ids. `of()` adapts a statement to a stream's table.
+Streams and groups are given by their ids.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """
 Find the consumer groups of all streams that need attention, and count their failed entries.
 
-The statement `ALARMS` in `stats_sql` returns one row for each group. A group's `committed` is the position up to which it
-has finished all entries. `of_each()` adapts a statement to the tables of several streams.
+A group's `committed` is the position up to which it has finished all entries.
 """
 
 from __future__ import annotations
@@ -81,7 +80,6 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
         paused=tuple(_full_name(row) for row in rows if row.is_paused),
         dead=tuple(_dead_group(row) for row in most_dead_first if row.dead),
         backing_off=tuple(_full_name(row) for row in rows if row.backs_off),
-        # `may_hold_entries` marks a group that is behind and has no worker, and for which retention waits.
         holding_expired=_groups_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
         key_failures=tuple(failure for failure in key_failures if failure is not None),

@@ -5,7 +5,8 @@ The state of a consumer group, which is built from a row of the statement `GROUP
 `committed` is the one up to which all entries are finished. Here `committed` is computed from the current leases and retry
 entries, so it can be ahead of the stored value.
 
-A group's *unhandled* entries are those that no worker has claimed, those of a leased range whose outcome is not stored yet,
+A group's unhandled entries are those that no worker has claimed, those of a leased range whose outcome is not stored
+yet,
 and its retry entries, including retried dead letters. Gaps, routed entries and other dead letters do not count.
 """
 
@@ -233,11 +234,11 @@ def _halt_reason(row: Any) -> HaltReason | None:
     if not row.has_cursor:
         return None
 
-    if row.fence != FENCE_VERSION:  # The cursor was written under another version of the rule for passing gaps.
+    if row.fence != FENCE_VERSION:
         return HaltReason.FENCE
-    if not row.same_epoch:  # It was written in another cluster, or before the stream's sequence was replaced.
+    if not row.same_epoch:
         return HaltReason.EPOCH
-    if row.claimed > row.head:  # It is past the end of the stream.
+    if row.claimed > row.head:
         return HaltReason.HEAD
     return None
 

@@ -1,8 +1,8 @@
 """
-Find what holds a consumer group back. A *hold* is a lease, retry entry or gap that keeps `committed` from advancing.
+Find the leases, retry entries and gaps that hold a consumer group back, by keeping its `committed` from advancing.
 
-`committed` is the position up to which the group has finished all entries, `claimed` is the last one that it has taken, and
-`head` is the last one that its stream has issued. "A row of `GROUPS`" comes from that statement in `stats_sql`.
+`committed` is the position up to which the group has finished all entries, `claimed` is the last one that it has taken,
+and `head` is the last one that its stream has issued. A `row` comes from `stats_sql.GROUPS`.
 """
 
 from __future__ import annotations

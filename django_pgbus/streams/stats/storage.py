@@ -2,7 +2,7 @@
 Describe the entries that a stream stores: its partitions, those that retention must keep, and those that a rewind repeats.
 
 A stream's `head` is the last position that it has issued, and `oldest` is the first one that it still stores. A group has
-taken the entries up to `claimed`, and finished those up to `committed`. `of()` adapts a statement to a stream's table.
+taken the entries up to `claimed`, and finished those up to `committed`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """
-Read the states of streams, each with its consumer groups. A stream's *log* is its table of entries.
+Read the states of streams, each with its consumer groups, from the statements in `stats_sql`.
 
 A group's `committed` is the position up to which it has finished all entries, and `claimed` is the last one that it has
-taken. "A row of `STREAMS`" comes from that statement in `stats_sql`. `of_each()` adapts a statement to several logs.
+taken.
 """
 
 from __future__ import annotations

@@ -72,10 +72,10 @@ class Around:
         pass
 
     @contextlib.contextmanager
-    def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
+    def interrupting(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield
 
-    awaited = limited
+    with_hard_limit = interrupting
 
 
 class Worker:
@@ -110,7 +110,7 @@ class Worker:
     def handle(self, held: Range, around: Around | None = None) -> RangeOutcome:
         """Handle a range, and commit it or hand back the rest."""
         done = handling.handle(self.consumer, held, around or Around(), keys.keys_of(self.consumer, held.rows))
-        if not done.ended:
+        if not done.is_stored:
             handling.end_lease(held, done.upto, done.failures)
         return done
 

@@ -155,7 +155,7 @@ def test_a_worker_that_lost_its_range_frees_none_with_its_next_claim():
     stream.append({})
     old.probe()
     old.done = lost.token
-    assert not old.claim().freed
+    assert not old.claim().has_committed_range
     assert open_ranges() == [(0, 5), (5, 6)]
 
 
@@ -239,12 +239,12 @@ def test_writes_of_a_transactional_handler_roll_back_if_its_lease_is_lost(how):
 
     loses_it()
     handled = handling.handle(consumer, lost, Calm())
-    assert (handled.lost, handled.ended, noted()) == (True, False, [])
+    assert (handled.lost, handled.is_stored, noted()) == (True, False, [])
     if how == "rewound":
         again = Claimer()
         again.probe()
         held = again.claim().range
-        assert handling.handle(consumer, held, Calm()).ended
+        assert handling.handle(consumer, held, Calm()).is_stored
         assert noted() == [1, 2, 3, 4, 5]
 
 

@@ -166,9 +166,9 @@ def test_a_backlog_keeps_its_lease_after_its_first_entries_are_stored(transactio
         if entry.position == 4:
             if not transactional:
                 store_without_reply(first)
-            found.append((sorted(waiting()), first.needs_any(leases.renew(first.holds, 30.0)), claimed(other)))
+            found.append((sorted(waiting()), first.depends_on_any(leases.renew(first.lease_ids, 30.0)), claimed(other)))
 
-    assert handled(one, first, handler).ended
+    assert handled(one, first, handler).is_stored
     assert (found, seen, waiting()) == ([([4, 5, 6], False, [])], [2, 3, 4, 5, 6], {})
 
 
@@ -331,7 +331,7 @@ def test_a_repeated_call_is_logged_once_and_masked(state, caplog, monkeypatch):
 
     payloads = [{"card": card} for card in cards]
     worker = a_worker_of(payloads, handler, transactional=True, batch_size=2, sensitive=("card",))
-    assert worker.handle(worker.claim()).entries == 4
+    assert worker.handle(worker.claim()).successes == 4
     (record,) = [record for record in caplog.records if record.levelno == logging.WARNING]
     assert (seen, bool(record.exc_info)) == ([1, 3], True)
     assert not any(card in caplog.text for card in cards)
