@@ -111,7 +111,7 @@ def newer_terms(kind: Kind, name: str) -> Terms | None:
     view = _view_of_worker()
     own_release = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
     prevailing = _prevailing_declaration(view, kind, name)
-    if prevailing is None or own_release is None:  # There is nothing to compare.
+    if prevailing is None or own_release is None:
         return None
 
     is_newer = prevailing.release.deployed_at > own_release.deployed_at

@@ -207,7 +207,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
     there is one, so a rollback undoes it. Locks: streams, if the row exists but the table does not.
     """
     existing = logs_sql.FIND.row(name=name)
-    if existing is not None and existing.has_log:  # Both the row and the table exist.
+    if existing is not None and existing.has_log:
         return False
 
     def transition() -> bool:

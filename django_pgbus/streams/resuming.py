@@ -92,7 +92,6 @@ def _repair_if_intact(cursor: Any) -> bool:
 
 def resume_all() -> int:
     """Call `resume()` for each group whose stream has moved, and return how many go on. Locks: stream_cursors."""
-    # `group=None` selects all groups.
     moved_cursors = resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=True, limit=MAX_CURSORS)
     return sum(resume(cursor.id) for cursor in moved_cursors)
 

@@ -285,7 +285,6 @@ def declare_after_flush() -> int:
 
 def _calling_module() -> str:
     """Return the name of the module that called `Stream()`."""
-    # Walk up the stack to the first frame outside this module.
     frame = inspect.currentframe()
     while frame is not None and frame.f_globals is globals():
         frame = frame.f_back

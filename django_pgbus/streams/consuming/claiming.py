@@ -151,7 +151,7 @@ class StreamClaimer:
             return
 
         claimed_range = leases.find(runner.group, runner.unanswered_claim_token)
-        if claimed_range is not None:  # The claim has committed.
+        if claimed_range is not None:
             # The time of the claim was not kept, so assume that half of the lease is used up.
             confirmed_at = time.monotonic() - self._shared.plan.lease / 2
             self._shared.take_over(runner, claimed_range, confirmed_at)
@@ -270,7 +270,7 @@ class StreamLoopState:
 
     def request_probe(self) -> None:
         """Make the loop read the state of all groups at its next opportunity."""
-        self.next_probe = 0.0  # This monotonic time has always passed.
+        self.next_probe = 0.0
 
     def probe_by(self, deadline: float) -> None:
         """Make the loop read the state of all groups no later than at the monotonic time `deadline`."""

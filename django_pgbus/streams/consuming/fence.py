@@ -2,7 +2,7 @@
 Work out which positions of a stream are final, so that a reader can move past gaps without skipping an entry.
 
 A gap is a position without a visible entry. A position is final once the transaction that took it has ended, so a final
-gap can never be filled. An *observation* pairs the stream's head (the last issued position) with a transaction id that is
+gap can never be filled. An observation pairs the stream's head (the last issued position) with a transaction id that is
 higher than those of the transactions that were appending then. Once no appender with a lower id is left, all positions up
 to that head are final. pg_locks shows the appenders. A snapshot's `xmin` is a lower bound of their ids that costs no
 statement, and usually suffices. docs/architecture/streams.md has the proof.
@@ -10,7 +10,7 @@ statement, and usually suffices. docs/architecture/streams.md has the proof.
 Observations are kept until they are proven. If each poll replaced the previous observation, none would ever become old
 enough while transactions overlap.
 
-In the code, `settled` is the position up to which all positions are known to be final. A *probe* is the read-only statement
+In the code, `settled` is the position up to which all positions are known to be final. A probe is the read-only statement
 by which a worker reads the state of its groups.
 """
 
