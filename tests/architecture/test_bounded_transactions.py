@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).parents[2] / "django_pgbus"
-# The admin has another `idle_timeout()`, which sets a statement timeout. So names are compared by what they were imported from.
+# Names are compared by what they were imported from.
 BOUNDED = "django_pgbus.postgres.idle_transactions.idle_timeout"
 ATOMIC = {"django.db.transaction.atomic", "django.db.transaction.Atomic"}
 
@@ -34,7 +34,7 @@ OUTSIDE_WORKERS = (
 
 # Each entry excuses one transaction.
 UNBOUNDED = [
-    # The project's code runs inside, and may hold the GIL for longer than a lease. The first three call `idle_timeout()` once
+    # The project's code runs inside, and may hold the GIL for longer than a lease. The first three set the timeout once
     # that code has returned.
     "execution/executor.py: Executor._run_transactional",
     "streams/consuming/executing.py: _call_in_transaction",
@@ -141,7 +141,7 @@ def test_the_removal_of_any_bound_is_noticed() -> None:
         ("with transaction.atomic(), idle_timeout(): pass", False),
         ("with transaction.atomic(using=database()), idle_timeout(), transaction.atomic(using=alias): pass", False),
         (
-            "from django_pgbus.admin.common.limits import idle_timeout\nwith transaction.atomic(database()), idle_timeout(): pass",
+            "from elsewhere import idle_timeout\nwith transaction.atomic(database()), idle_timeout(): pass",
             False,
         ),
         ("@transaction.atomic\ndef write(): pass", False),
