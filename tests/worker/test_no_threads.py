@@ -79,8 +79,8 @@ def test_a_range_without_a_thread_is_not_held_so_its_lease_expires(monkeypatch):
     runner = GroupRunner(StreamConsumerFactory(group="scarce"), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
-        runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
+        runner.put(WorkItem(mock.Mock(lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
     assert (runner.held(), runner.busy) == ([], False)
-    runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
+    runner.put(WorkItem(mock.Mock(lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
     runner.end()
     assert ended.wait(TIMEOUT_SECONDS)
