@@ -151,7 +151,7 @@ class Action(ABC):
         """Return the form for the action's inputs, bound to `data`, or None if it has no inputs."""
         return None
 
-    def confirmed(self, data: Data) -> bool:
+    def has_valid_hidden_fields(self, data: Data) -> bool:
         """
         Return whether the confirmation's hidden values came back valid. If they did not, the admin asks again.
 
@@ -159,7 +159,7 @@ class Action(ABC):
         """
         return True
 
-    def get(self, query: Data) -> Any:
+    def find_or_refuse(self, query: Data) -> Any:
         """Return the object that `find` returns, or raise RefusedError."""
         target = self.find(query)
         if target is None:

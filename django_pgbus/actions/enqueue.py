@@ -38,7 +38,7 @@ logger = logging.getLogger("django_pgbus")
 
 
 @contextmanager
-def masking_errors(attempt: str) -> Iterator[None]:
+def errors_as_refusals(attempt: str) -> Iterator[None]:
     """
     Turn any error in the block into a RefusedError without its text, which may quote a sensitive key or argument.
 
@@ -124,7 +124,7 @@ class Enqueue(Action):
     def carry_out(self, request: EnqueueRequest, data: Data, log: Operator) -> Result:
         """Enqueue the job. The log entry names the task and the job, but no argument."""
         task = data["task"]
-        with masking_errors(f"enqueue {task.module_path}"), transaction.atomic(using=database()):
+        with errors_as_refusals(f"enqueue {task.module_path}"), transaction.atomic(using=database()):
             task_result, is_announced = _enqueue(data, request.task_options)
             created = is_announced or merging_rule(task) is not None  # Each debounced call is a job, announced or not.
             job = _stored_job(task_result)
@@ -141,7 +141,6 @@ class Enqueue(Action):
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s, due %(time)s).")
         else:
             text = _("Enqueued job %(id)s in queue %(queue)s (%(state)s).")
-        # With `idempotent`, the command succeeds even if the job existed already. `--json` prints the `document`.
         return Result(text % params, changed=created, document={**document, "created": created}, idempotent=True)
 
 
@@ -158,7 +157,7 @@ def _enqueue(data: Data, options: Data) -> tuple[AnyTaskResult, bool]:
         task = data["task"].using(run_after=data["run_after"], **options)
         result = task.enqueue(*data["args"], **data["kwargs"])
     except (JobNotUnique, ConcurrencyLimitExceeded):
-        raise  # Their messages quote the key, so `masking_errors()` replaces them.
+        raise  # Their messages quote the key, so `errors_as_refusals()` replaces them.
     except (PgbusError, InvalidTask) as error:
         raise RefusedError(str(error), invalid=True) from None
     finally:

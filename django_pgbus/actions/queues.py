@@ -1,12 +1,4 @@
-"""
-Pause, resume and purge a queue.
-
-Each action finds its queue, describes the change in `ask()`, and makes it once the operator has confirmed. A result's
-`document` is what the command prints with `--json`, and `idempotent` makes it succeed even if nothing was changed.
-
-Calling `log` writes an entry in the admin log, and `log.by` is the operator's name. Jobs are counted only up to a limit:
-if a `Count` has `more`, its `number` is a lower bound.
-"""
+"""Pause, resume and purge a queue."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""
-Run, pause, resume and delete a schedule.
-
-The functions `_pause()` to `_delete()` each make one change, and return the fields that `--json` prints about it. `by` is
-the operator's name.
-"""
+"""Run, pause, resume and delete a schedule."""
 
 from __future__ import annotations
 
@@ -17,7 +12,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
-from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.actions.enqueue import errors_as_refusals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
 from django_pgbus.reporting import formatting, inputs
@@ -71,12 +66,11 @@ class ScheduleAction(Action):
 
     def carry_out(self, schedule: Schedule, data: Data, log: Operator) -> Result:
         """Change the schedule and write the log entry in one transaction."""
-        with masking_errors(f"{self.name} schedule {schedule.name!r}"), transaction.atomic(using=database()):
+        with errors_as_refusals(f"{self.name} schedule {schedule.name!r}"), transaction.atomic(using=database()):
             try:
                 document = {"schedule": schedule.name, **self.perform(schedule, log.by)}
             except ScheduleDoesNotExist:
                 raise RefusedError(gettext("The schedule no longer exists.")) from None
-            # Only Delete `destroys`. The admin logs it as a deletion instead of a change.
             log(schedule, self.log_text % document, deleted=self.destroys)
         return Result(self.done_message % {**document, "name": formatting.printable(schedule.name)}, document=document)
 

@@ -1,9 +1,4 @@
-"""
-The brokers page: relays, the shards of remote jobs, and inboxes. It reads only the database.
-
-A `kind` selects a colour: "lost" is red and "waiting" amber. If a table has a "most", the template says that only so many
-rows are listed. `link()` returns the URL of another admin page, or "" if the user may not view it.
-"""
+"""The brokers page: relays, the shards of remote jobs, and inboxes. It reads only the database."""
 
 from __future__ import annotations
 
@@ -52,7 +47,6 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
         config = get_config()
         relays = stats.relays()
         snapshot = job_status.read_snapshot()
-        # A message that an inbox gives up becomes a dead letter of the task RECEIVE_AGAIN.
         dead_url = self.url_if_permitted(request, DeadLetter, q=RECEIVE_AGAIN)
         return {
             "title": _("Brokers"),
@@ -82,7 +76,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             **row,
             "url": self.url_if_permitted(request, StreamLog, "change", stream.id, group=group.name),
             "standing": stream_labels.standing(stream, group, snapshot.workers),
-            "holds": list(stream_labels.holds(group, snapshot)),  # sentences on what keeps the group from advancing
+            "holds": list(stream_labels.holds(group, snapshot)),
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",
             "many_dead": group.dead.number,  # selects the plural form

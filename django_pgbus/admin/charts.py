@@ -1,9 +1,8 @@
 """
 Compute the SVG geometry of the charts on Insights, and of the sparklines on the overview.
 
-A chart is drawn in a box of `WIDTH` by `HEIGHT` units, whose y runs downward from the top. The style sheet sets its
-colours and its size on screen. In an SVG path, "M x y" moves to a point, "L x y" draws a line to it, "h" and "v" draw a
-horizontal or vertical distance, and "z" closes the shape.
+A chart is drawn in a box of `WIDTH` by `HEIGHT` units, whose y runs downward from the top. The style sheet sets its colours
+and its size on screen.
 """
 
 from __future__ import annotations

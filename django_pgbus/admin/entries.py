@@ -1,12 +1,9 @@
 """
 The routes and permissions of each page, which is all that the URLconf and the admin's index need.
 
-Each page inherits from its *entry*, a class in this module. Until a request needs the page, the site holds a stand-in that
-has only the entry's methods (`stand_ins.py`). Every process of a project imports this module, so import nothing at the top
-that `django.setup()` does not need.
-
-The *page* is the full ModelAdmin, which `page_path` names. `route(name, path)` leads to its method `NAME_view()`. Each of
-`action_names` gets a confirmation page, and `by_hand` lists the forms that enqueue a job or send a message.
+Each page is a ModelAdmin that inherits from an `Entry` in this module. Until a request needs the page, the site holds a
+stand-in that has only the entry's methods (`stand_ins.py`). Every process of a project imports this module, so import
+nothing at the top that `django.setup()` does not need.
 """
 
 from __future__ import annotations
@@ -134,7 +131,7 @@ def refusing_long_queries(view: Callable[..., Any]) -> Callable[..., Any]:
 class Entry(ModelAdmin):
     """The routes and permissions of a read-only page."""
 
-    page_path: ClassVar[str]  # such as "locks.LocksAdmin"
+    page_path: ClassVar[str]  # the full ModelAdmin, such as "locks.LocksAdmin"
     action_names: ClassVar[tuple[str, ...]] = ()  # Each gets a route to the page's `named_action_view()`.
     action_path: ClassVar[str] = "<path:object_id>/{}/"
 

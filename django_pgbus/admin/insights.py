@@ -1,11 +1,4 @@
-"""
-The Insights page: throughput, run times, waits and failures by task and queue, over an hour, a day or a week.
-
-In `Runs`, `number` counts the runs, `failed` those that failed and will be retried, and `dead` those that failed for
-good. A `Point` has the same figures for one step of a chart's time axis. p95 is the 95th percentile.
-
-`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
-"""
+"""The Insights page: throughput, run times, waits and failures by task and queue, over an hour, a day or a week."""
 
 from __future__ import annotations
 

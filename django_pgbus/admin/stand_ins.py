@@ -1,9 +1,9 @@
 """
 The ModelAdmins that a site holds until something needs a page. Importing a page imports most of pgbus.
 
-A stand-in is a subclass of the page's *entry* in `entries.py`, so it knows the page's routes and permissions. At any other
-use, it imports the page and changes its own class to the page's. It stays the same object, so a project cannot tell
-when that happens, even if it subclasses or patches the admin. `tests/admin/test_stand_ins.py` shows each such use.
+A stand-in is a subclass of the page's `Entry`, so it knows the page's routes and permissions. At any other use, it imports
+the page and changes its own class to the page's. It stays the same object, so a project cannot tell when that happens, even
+if it subclasses or patches the admin. `tests/admin/test_stand_ins.py` shows each such use.
 
 Django registers the admin in every process, including workers and commands. Registering the real pages instead was measured
 to cost each process 231 ms and 14 MB.

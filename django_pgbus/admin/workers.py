@@ -1,10 +1,4 @@
-"""
-The workers page: the health, queues and running jobs of each worker process.
-
-A worker that is `SILENT` has sent no heartbeat for the length of a lease. It is also *gone* if that was long ago and it
-holds no work. A `kind` selects a colour: "lost" is red and "waiting" amber. A *snapshot* holds the workers, the paused
-queues and the database's time (`pauses.now`).
-"""
+"""The workers page: the health, queues and running jobs of each worker process."""
 
 from __future__ import annotations
 
@@ -73,7 +67,7 @@ def worker_row(worker: WorkerStats, max_list_characters: int | None = None) -> d
         "name": formatting.printable(worker.label),
         "host": host,
         "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": host},
-        "kind": "quiet" if worker.is_gone else kind,  # A worker that is gone has left nothing to repair.
+        "kind": "quiet" if worker.is_gone else kind,  # It is long unresponsive and holds no work to recover.
         "state": state,
         "detail": detail,
         "dispatcher": worker.dispatcher,

@@ -40,7 +40,6 @@ CHAIN_LINKS: Final = ngettext_lazy(
 
 def losses(ids: Sequence[int], *, partial: bool = False) -> list[str]:
     """Return sentences on what is lost by cancelling these jobs. With `partial`, `ids` are only some of them."""
-    # This counts the jobs of each kind. Its `partial` is set if it could not examine all of them.
     at_stake = workflow_stats.at_stake(ids)
     numbers = (
         (UNCOMPENSATED_WORKFLOWS, at_stake.workflows),

@@ -1,11 +1,8 @@
 """
 What all actions on a selection of jobs share.
 
-A `JobAction` checks each job against the `Terms` that the operator confirmed, because jobs change while the operator
-reads the question. It changes those that still qualify, and counts what happened to each in a `Tally`.
-
-An *outcome* is a pair: an `Effect` such as "cancelled", or the reason why nothing was changed, and the ids of the jobs
-that it concerns. Adding a reason to a tally puts its jobs into `tally.unchanged`, which is {job id: reason}.
+A `JobAction` checks each job against the `Terms` that the operator confirmed, because jobs change while the operator reads
+the question. It changes those that still qualify, and counts what happened to each in a `Tally`.
 """
 
 from __future__ import annotations
@@ -52,8 +49,8 @@ class Effect:
     log_text: the text of each job's entry in the admin log.
     level: the style in which the admin shows `message`.
 
-    A *remark* has an empty `json_field` and `log_text`. It only adds a message about jobs that another effect counts, such
-    as "2 retried jobs were already counted as failed by a batch."
+    An effect with an empty `json_field` and `log_text` only adds a message about jobs that another effect counts, such as
+    "2 retried jobs were already counted as failed by a batch."
     """
 
     json_field: str
@@ -113,14 +110,14 @@ class Terms:
     What the operator confirmed.
 
     states: a job in another state is left unchanged.
-    seen: when the confirmation was shown. Jobs that died and runs that began later are left unchanged.
-    last_id: the highest id of a job just before `seen`, or 0. It shortens the search for the reruns since then.
+    asked_at: when the confirmation was shown. Jobs that died and runs that began later are left unchanged.
+    last_id: the highest id of a job just before `asked_at`, or 0. It shortens the search for the reruns since then.
     bulk: False if the operator chose each job on purpose, as with the button on a job's own page.
     places: the tables that the operator may view. The result says nothing about jobs in the others.
     """
 
     states: Collection[str]
-    seen: datetime
+    asked_at: datetime
     last_id: int = 0
     bulk: bool = True
     places: Sequence[str] = stats.PLACES
@@ -136,7 +133,7 @@ class JobAction:
     question, button: lazy plurals for `counted()`.
     apply: takes ids, the state of one of those jobs and the terms, changes the jobs, and yields the outcomes. Either all
         of the jobs are dead letters or none is.
-    objection: returns why the action does not apply to a job or a model's row, or "" if it does.
+    why_not_applicable: takes a job or a model's row, and returns "" if the action applies to it.
     notes: returns what else the confirmation must say about these jobs. `partial` means that there are more.
     destroys: whether work is lost or interrupted, which calls for more warnings and checks.
     oldest_first: needed where the jobs of an ordered key would otherwise change places.
@@ -152,7 +149,7 @@ class JobAction:
     button: Any
     warning: Text
     apply: Callable[[list[int], str, Terms], Iterable[Outcome]]
-    objection: Callable[[Any], Text] = lambda job: ""
+    why_not_applicable: Callable[[Any], Text] = lambda job: ""
     notes: Callable[..., list[str]] = lambda ids, partial=False: []
     destroys: bool = False
     oldest_first: bool = False
@@ -177,26 +174,24 @@ class JobAction:
         for id in sorted(ids):
             if reason := self._reason_to_skip(job_by_id.get(id), terms):
                 tally.unchanged[id] = str(reason)
-        # Only "Run again" has this function. It finds the jobs whose work would be enqueued twice, such as the child of a
-        # workflow that is selected too. Tallying them as unchanged removes them from the result.
         if self.leave_out:
             candidate_ids = sorted(id for id in job_by_id if id not in tally.unchanged)
             tally.add(self.leave_out(candidate_ids, kept, terms))
         return [job for job in job_by_id.values() if job.id not in tally.unchanged]
 
     def _reason_to_skip(self, job: ListedJob | None, terms: Terms) -> Text:
-        """Return why the job is no longer what the operator confirmed, or else the action's objection, or ""."""
+        """Return why the job is no longer what the operator confirmed, or why the action does not apply, or ""."""
         if job is None:
             return gettext("it was not found")
         if job.state not in terms.states:
             return gettext("its state is %(state)s") % {"state": job.state}
-        if job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
+        if job.state == "dead" and job.since and aware(job.since) > aware(terms.asked_at):
             return gettext("it failed again after the confirmation was shown")
-        # A debounced job takes over the arguments of each later call. Cancelling it as one of many (`bulk`) would drop a
-        # call that the operator has never seen. A job that the operator chose on purpose is cancelled anyway.
-        if self.destroys and terms.bulk and _has_later_call(job, terms.seen):
+        # A debounced job takes over the arguments of each later call. Cancelling it as one of many would drop a call that
+        # the operator has never seen. A job that the operator chose on purpose is cancelled anyway.
+        if self.destroys and terms.bulk and _has_later_call(job, terms.asked_at):
             return gettext("it was enqueued again after the confirmation was shown")
-        return self.objection(job)
+        return self.why_not_applicable(job)
 
     def parked_notes(self, ids: Sequence[int], terms: Terms, larger_selection: JobFilter | None = None) -> list[str]:
         """
@@ -245,7 +240,7 @@ class JobAction:
 
 
 def _record_effects(jobs: Sequence[ListedJob], outcomes: Iterable[Outcome], record: Record) -> None:
-    """Log each effect against the jobs that it has changed. Remarks and unchanged jobs are not logged."""
+    """Log each effect that has a log text against the jobs that it has changed."""
     for effect, changed_ids in outcomes:
         if not (changed_ids and isinstance(effect, Effect) and effect.log_text):
             continue

@@ -2,7 +2,6 @@
 Cancel and force cancel jobs.
 
 A waiting job or a dead letter is archived at once. A running job is only marked, and its worker then stops it.
-`_cancel()` yields pairs of an `Effect` and the ids of its jobs, or of a reason and the ids that were left unchanged.
 """
 
 from __future__ import annotations
@@ -72,8 +71,7 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
 
     already_forced = interrupted_ids(ids) if force else set()
     ids_to_cancel = [id for id in ids if id not in already_forced]
-    # With `recover`, a job whose lease has expired is archived at once. The result lists the archived jobs as
-    # `settled`, the running jobs that were only asked to stop as `marked`, and those that had already ended as `gone`.
+    # With `recover`, a job whose lease has expired is archived at once. Other running jobs are only marked.
     result = operations.cancel(ids_to_cancel, force=force, recover=True, merged_calls=not terms.bulk)
     with_unresponsive_worker = abandoned_ids(result.marked)
 
@@ -106,7 +104,7 @@ CANCEL: Final = JobAction(
         "if it succeeds first, it counts as succeeded."
     ),
     apply=_cancel,
-    objection=lambda job: ALREADY_ASKED if getattr(job, "discard_requested", False) else "",
+    why_not_applicable=lambda job: ALREADY_ASKED if getattr(job, "discard_requested", False) else "",
     notes=losses,
     destroys=True,
 )
@@ -123,13 +121,13 @@ FORCE_CANCEL: Final = replace(
         "thread, its worker process is ended, and that process's other jobs can start again from the beginning."
     ),
     apply=partial(_cancel, force=True),
-    objection=lambda job: ALREADY_FORCED if getattr(job, "interrupt_requested", False) else "",
+    why_not_applicable=lambda job: ALREADY_FORCED if getattr(job, "interrupt_requested", False) else "",
 )
 # For a job that has succeeded by calling `restart()`. Cancelling it cancels the job that now continues its work.
 CANCEL_SERIES: Final = replace(
     CANCEL,
     label=_("Cancel the latest job of this series"),
     permissions={"succeeded": "pgbus.discard_job"},
-    objection=lambda job: "" if _has_restarted(job) else gettext("it has already ended"),
+    why_not_applicable=lambda job: "" if _has_restarted(job) else gettext("it has already ended"),
     notes=lambda ids, partial=False: losses(list(operations.successors(ids).values())),
 )

@@ -1,8 +1,4 @@
-"""
-Requeue: take running jobs from their workers, and put them back in their queues without counting an attempt.
-
-`_requeue()` yields pairs of an `Effect` and the ids of its jobs, or of a reason and the ids that were left unchanged.
-"""
+"""Requeue: take running jobs from their workers, and put them back in their queues without counting an attempt."""
 
 from __future__ import annotations
 
@@ -32,8 +28,8 @@ REQUEUED: Final = Effect(
 
 
 def _requeue(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
-    # A run that began after the confirmation was shown (`terms.seen`) is left alone.
-    requeued_ids = frozenset(operations.requeue_running(ids, terms.seen))
+    # A run that began after the confirmation was shown is left alone.
+    requeued_ids = frozenset(operations.requeue_running(ids, terms.asked_at))
     yield REQUEUED, requeued_ids
 
     unchanged_ids = set(ids) - requeued_ids
@@ -42,9 +38,9 @@ def _requeue(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield gettext("the run that you saw has ended or is being cancelled"), unchanged_ids - unrepeatable_ids
 
 
-def _objection(job: Any) -> Text:
+def _why_not_applicable(job: Any) -> Text:
     """Return why a running job cannot be requeued, or "" if it can."""
-    if being_cancelled := CANCEL.objection(job):
+    if being_cancelled := CANCEL.why_not_applicable(job):
         return being_cancelled
     return UNREPEATABLE if operations.unrepeatable([job.id]) else ""
 
@@ -63,6 +59,6 @@ REQUEUE: Final = JobAction(
         "database may happen twice. If the job finishes before you confirm, nothing will be changed."
     ),
     apply=_requeue,
-    objection=_objection,
+    why_not_applicable=_why_not_applicable,
     destroys=True,
 )

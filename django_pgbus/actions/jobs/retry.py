@@ -1,8 +1,4 @@
-"""
-Retry: put dead letters back in their queues, with the same ids.
-
-`_retry()` yields pairs of an `Effect` and the ids of its jobs, or of a reason and the ids that were left unchanged.
-"""
+"""Retry: put dead letters back in their queues, with the same ids."""
 
 from __future__ import annotations
 
@@ -52,9 +48,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
         yield from run_now(ids, state, terms)
         return
 
-    # The result has the retried `ids`, and as `members` those of them that were in a batch. `refused` has the jobs that a
-    # uniqueness key or a concurrency limit has rejected. `skipped` has the children of workflows that no longer wait for
-    # them. Such a child is retried only if the operator chose it on purpose, and then `terms.bulk` is False.
+    # The child of a workflow that no longer waits for it is skipped, unless the operator chose it on purpose.
     redriven = redriving.redrive(ids, bulk=terms.bulk)
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members

@@ -2,7 +2,7 @@
 Run now: make delayed jobs, and parked jobs that are scheduled for later, due at once.
 
 Two kinds of job get a warning. A workflow that sleeps or waits is only woken, and then waits again. A job at its last
-attempt becomes a dead letter if it fails. Each `Effect` is one thing that can happen to a job, with its texts.
+attempt becomes a dead letter if it fails.
 """
 
 from __future__ import annotations
@@ -64,11 +64,10 @@ USES_LAST_ATTEMPT: Final = Effect(json_field="", log_text="", message=LAST_ATTEM
 def run_now(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     """Make the jobs due. Yield each effect, or reason for no change, with the ids of its jobs."""
     waiting_workflows = frozenset(workflow_stats.waiting_kinds(ids))
-    # For many jobs (`bulk`), the confirmation has already warned of last attempts. The command asks no question about a
-    # single job, so that job's warning must be in the result.
+    # For many jobs, the confirmation has already warned of last attempts. The command asks no question about a single job,
+    # so that job's warning must be in the result.
     on_last_attempt = set() if terms.bulk else _on_last_attempt(_attempts_left(ids))
 
-    # The jobs are now `in_line` (ready), or due but still `parked` for a slot or a key, or were `left` unchanged.
     moved = operations.run_now(ids)
     yield MADE_READY, moved.in_line - waiting_workflows
     yield MADE_DUE, moved.parked - waiting_workflows
@@ -108,7 +107,7 @@ def _attempts_left(ids: Sequence[int]) -> dict[int, int | None]:
 
     Only the first `MAX_EXAMINED_ATTEMPTS` jobs are read, and only those that are delayed or parked are listed.
     """
-    codes = Codes()  # This looks up the task or handler that a job runs.
+    codes = Codes()
     attempts_left: dict[int, int | None] = {}
     for job in job_sql.ATTEMPTS.rows(ids=list(ids[:MAX_EXAMINED_ATTEMPTS])):
         # The limit of a job that Celery has sent is unknown, because each call of Celery's `retry()` can name its own.
@@ -141,6 +140,6 @@ RUN_NOW: Final = JobAction(
         " it will wait until the queue is resumed."
     ),
     apply=run_now,
-    objection=lambda job: "" if getattr(job, "due_at", None) else NOT_DELAYED,
+    why_not_applicable=lambda job: "" if getattr(job, "due_at", None) else NOT_DELAYED,
     notes=run_now_notes,
 )

@@ -20,7 +20,7 @@ VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
 
 def logged_as(key: ListedKey) -> Semaphore:
     """Return the object whose history in the admin log lists the changes to a key."""
-    # `reference` is the key itself or, if the key has a secret and is shown masked, its encrypted form.
+    # Log the reference, so that a key with a secret appears only in its encrypted form.
     return apps.get_model("pgbus", "Semaphore")(key=key.reference, name=key.name)
 
 

@@ -76,7 +76,7 @@ class DiscardLock(Action):
             was_held = unique_keys.discard_lock(StoredKey(lock.key), lock.message)
             if was_held:
                 promote_waiting_jobs = partial(promoting.promote_parked, semaphores=(), unique_keys=[lock.key])
-                # With `robust`, a failure here is only logged. The key is free by then, and a sweep moves the jobs later.
+                # A failure here is only logged. The key is free by then, and a sweep moves the jobs later.
                 transaction.on_commit(promote_waiting_jobs, using=database(), robust=True)
             return was_held
 

@@ -3,9 +3,6 @@ Discard the jobs that are parked for concurrency keys.
 
 Workflows that have started their steps are kept, because their work would stay half done. Jobs that were parked after
 the confirmation are kept too: it posts back the id of the newest parked job (`up_to`) and the database's time (`seen_at`).
-
-The database calls a concurrency key a "semaphore". A `Count` stops at `MAX_COUNT`, and its `more` then says that its
-`number` is only a lower bound.
 """
 
 from __future__ import annotations
@@ -57,7 +54,7 @@ class DiscardParked(Action):
 
         ids = blocked_executions.preview_discard("semaphore", [key.key for key in keys])
         has_more = parked.number > MAX_COUNT  # The preview is cut off there.
-        newest_id = max(key.highest or 0 for key in keys)  # `highest` is the id of the key's newest parked job.
+        newest_id = max(key.highest or 0 for key in keys)
         return Confirmation(
             title=ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", to_discard) % params,
             warning=ngettext(
@@ -78,7 +75,7 @@ class DiscardParked(Action):
             number_to_type=to_discard if len(keys) > 1 else None,
         )
 
-    def confirmed(self, data: Data) -> bool:
+    def has_valid_hidden_fields(self, data: Data) -> bool:
         """Require a valid `up_to`, the id of the newest job to discard."""
         return parsed_id(data.get("up_to", "")) is not None
 

@@ -3,8 +3,6 @@ Release the slots of a concurrency key, so that its parked jobs can start.
 
 The confirmation posts back what the operator saw. `seen_at` is the database's time. `running` lists the runs that held
 a slot and a valid lease (`KeyStats.leased`), as in "41:1,57:3": each is a job's id and its delivery number.
-
-The jobs of an *ordered* key must run in the order in which they were enqueued, so its slot is never released.
 """
 
 from __future__ import annotations
@@ -91,8 +89,7 @@ class Release(Action):
 
         shown_runs = _parse_runs(data.get("running", "").split(","))
         unseen_runs = _parse_runs(key_stats.leased) - shown_runs
-        # A running job normally keeps its slot. `even_running` takes it away too, but `only` from the runs that were shown.
-        # A slot that was taken after `seen_at` is never released.
+        # A running job loses its slot only if its run was shown. A slot that was taken after `seen_at` is never released.
         release = partial(
             slot_operations.release,
             StoredKey(key_stats.key),

@@ -4,7 +4,7 @@ Override the limit of a concurrency key (`KeyStats`) or a rate key (`RateStats`)
 The query has the `key`, and its `kind`: "rate", or anything else for a concurrency key. The operator either enters a
 limit, which is `to` jobs and for a rate also `per` seconds, or presses one of the buttons in `CHOICES`.
 
-The *declared* limit is the one in the task's code. An override replaces it, and an override of 0 pauses the key.
+An override replaces the limit that the task's code declares, and an override of 0 pauses the key.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class SetLimit(Action):
         if isinstance(key_stats, KeyStats):
             return ConcurrencyLimitForm(data, initial={"to": key_stats.limit})
 
-        # `rate` is the declared rate, or None if no job has stored it.
+        # The declared rate is unknown if no job has stored it.
         fallback_period = key_stats.rate.seconds if key_stats.rate else 1
         current_rate = key_stats.override or key_stats.rate
         if current_rate is None:
@@ -104,7 +104,6 @@ class SetLimit(Action):
             choices.append(("pause", _("Pause")))
         if override.to is not None:
             choices.append(("restore", _("Restore the declared limit")))
-        # The page shows each of `criteria` as a label with a value, and each of `choices` as a further button.
         return Confirmation(
             title=_("Set the rate limit") if isinstance(key_stats, RateStats) else _("Set the concurrency limit"),
             warning=_(
@@ -135,7 +134,6 @@ class SetLimit(Action):
             text = gettext("The limit of the key was set to %(limit)s.") % {"limit": _describe_limit(to, per)}
 
         def change() -> bool:
-            # The database calls a concurrency key a "semaphore".
             key_names.set_limit("rate" if is_rate else "semaphore", key_stats.reference, to, per)
             return True  # `log.change()` logs only if this reports a change.
 
@@ -162,7 +160,6 @@ def _describe_limit(to: int, per: float | None) -> str:
 
 def limit_texts(key: KeyStats | RateStats) -> tuple[str, str]:
     """Return the limit that applies to a key and, if that is an override, a note with the declared limit."""
-    # A concurrency key's declared limit is its `capacity`, and a rate key's is its `rate`.
     if isinstance(key, KeyStats):
         declared = "" if key.capacity is None else formatting.number(key.capacity)
     else:

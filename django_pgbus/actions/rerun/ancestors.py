@@ -1,10 +1,8 @@
 """
 Find the ancestors of finished jobs. A job that runs again creates its children again, so they need no rerun.
 
-The *children* of a job are those that it gathers as a workflow, the members that it adds to a batch, and the callbacks of
-a batch that it creates.
-
-A job and all its reruns make the same *call*, which is known by the id of the job that made it first.
+The children of a job are those that it gathers as a workflow, the members that it adds to a batch, and the callbacks of a
+batch that it creates. A job and all its reruns make the same call, which is known by the id of the first of them.
 """
 
 from __future__ import annotations

@@ -1,12 +1,12 @@
 """
 Decide which jobs of a selection are not run again, so that no work is enqueued twice.
 
-The work of a task's job is its *call*, which a job shares with its reruns and which is known by the first job's id. The
-work of a handler's job is the *pair* of its event and its handler.
+A task's job shares its call with its reruns, and the call is known by the first job's id. The work of a handler's job is
+the pair of its event and its handler.
 
-A selection is read in batches, and `kept` has the ascending ids that earlier batches will run again. Work is *covered*
-if a kept job does it, or if it has been run again since the confirmation was shown (`terms.seen`). In the admin, an
-earlier request may have done so, or the same request before its page was reloaded.
+A selection is read in batches, and `kept` has the ascending ids that earlier batches will run again. Work is covered if a
+kept job does it, or if it has been run again since the confirmation was shown. In the admin, an earlier request may have
+done so, or the same request before its page was reloaded.
 """
 
 from __future__ import annotations
@@ -46,11 +46,11 @@ def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator
     refused_jobs: list[JobDetails] = []
     refusal_by_id: dict[int, str] = {}
     for job in stats.finished_jobs(ids):
-        # A selection (`bulk`) may include jobs that never ran, such as cancelled or expired ones, and must not start them.
-        # An operator who chose such a job on purpose may run it.
+        # A selection may include jobs that never ran, such as cancelled or expired ones, and must not start them. An
+        # operator who chose such a job on purpose may run it.
         if terms.bulk and not _has_run(job):
             yield NEVER_RAN, [job.id]
-        elif job.ended_at and aware(job.ended_at) > aware(terms.seen):
+        elif job.ended_at and aware(job.ended_at) > aware(terms.asked_at):
             yield gettext("it finished after the confirmation was shown"), [job.id]
         elif job.id in successor_by_id:
             yield gettext("a later job has continued its work"), [job.id]
@@ -129,7 +129,7 @@ def _duplicate_ids(jobs: Sequence[JobDetails], work_of: Callable[[JobDetails], A
 def _covered_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[reruns.Pair]:
     """Return the pairs of these jobs' events that were rerun since the confirmation, or that a kept job delivers."""
     events = {job.event_id for job in jobs if job.event_id}
-    covered = reruns.pairs_rerun_since(events, aware(terms.seen))
+    covered = reruns.pairs_rerun_since(events, aware(terms.asked_at))
     if kept:
         covered |= reruns.finished_pairs(events, is_wanted=partial(_contains, kept))
     return covered
@@ -137,8 +137,7 @@ def _covered_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms
 
 def _covered_calls(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[int]:
     """Return those calls of the jobs that were rerun since the confirmation, or that a kept job makes too."""
-    # `last_id` was the highest job id just before the confirmation, so only later jobs need to be searched.
-    rerun_calls = task_reruns.calls_rerun_since(jobs, aware(terms.seen), terms.last_id)
+    rerun_calls = task_reruns.calls_rerun_since(jobs, aware(terms.asked_at), terms.last_id)
     return rerun_calls | task_reruns.calls_made_by(kept, jobs)
 
 

@@ -6,8 +6,6 @@ other context, which the operator does not have. For the job of an event handler
 
 A job that another task library has sent, such as Celery, has that library's own id in its payload, and the copy needs a
 new one. So the feature that supports the library has a `rerunning` module, with `can_repeat(payload)` and `store(job)`.
-
-To *announce* a new job is to send Django's `task_enqueued` signal for it. That happens after the transaction.
 """
 
 from __future__ import annotations
@@ -23,7 +21,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
-from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.actions.enqueue import errors_as_refusals
 from django_pgbus.conf import database
 from django_pgbus.events import reruns
 from django_pgbus.events.handlers import Handler
@@ -112,8 +110,7 @@ class Rerun(Action):
 
     def carry_out(self, job: JobDetails, data: Data, log: Operator) -> Result:
         """Enqueue the new job, unless its uniqueness key or concurrency limit refuses it."""
-        with masking_errors(f"run job {job.id} again"), transaction.atomic(using=database()):
-            # The form has `not_completed` if the confirmation said that the handler had not completed the event.
+        with errors_as_refusals(f"run job {job.id} again"), transaction.atomic(using=database()):
             copy = enqueue_again(job, may_repeat=not data.get("not_completed"))
             params = {"id": copy.id, "original": job.id, "task": copy.task, "queue": copy.queue}
             text = gettext("Job %(original)s was enqueued again as job %(id)s.") % params
@@ -127,7 +124,7 @@ class Copy(NamedTuple):
     The job that a rerun has enqueued.
 
     repeats_event: whether its handler has completed the event before.
-    to_announce: what the caller passes to `create.announce()` after its transaction.
+    to_announce: the jobs for which the caller sends `task_enqueued` after its transaction, with `create.announce()`.
     """
 
     id: int

@@ -1,11 +1,4 @@
-"""
-Run a selection of finished jobs again, each as a new job with the same arguments.
-
-`leave_out()` passes over the jobs whose work would be enqueued twice, such as the children of a selected workflow.
-
-A `Tally` collects the result: how many jobs were enqueued and, in `unchanged`, the reason for each job that was not.
-To *announce* a new job is to send Django's `task_enqueued` signal for it.
-"""
+"""Run a selection of finished jobs again, each as a new job with the same arguments."""
 
 from __future__ import annotations
 
@@ -18,7 +11,7 @@ from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import RefusedError
-from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.actions.enqueue import errors_as_refusals
 from django_pgbus.actions.jobs import Effect, JobAction, Outcome, Record, Tally, Terms
 from django_pgbus.actions.rerun import one_job
 from django_pgbus.actions.rerun.ancestors import calls_of, descendant_ids, finished_ancestors
@@ -46,7 +39,7 @@ def _enqueue_selected(original: JobDetails) -> one_job.Copy:
     """
     Enqueue a copy, or raise RefusedError with a reason about this job.
 
-    `masking_errors()` would say "No job was enqueued", which is wrong when the selection's other jobs are enqueued.
+    `errors_as_refusals()` would say "No job was enqueued", which is wrong when the selection's other jobs are enqueued.
     """
     try:
         return one_job.enqueue_again(original)
@@ -64,7 +57,7 @@ def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
         yield gettext("it was not found"), ids
         return
     try:
-        with masking_errors(f"run job {id} again"), transaction.atomic(using=database()):
+        with errors_as_refusals(f"run job {id} again"), transaction.atomic(using=database()):
             copy = _enqueue_selected(jobs[0])
     except RefusedError as refusal:
         yield as_reason(str(refusal)), ids

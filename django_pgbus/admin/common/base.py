@@ -58,7 +58,7 @@ def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
     return cast("View[Self, P]", wrapper)
 
 
-def viewing(view: View[Self, P]) -> View[Self, P]:
+def requires_view_permission(view: View[Self, P]) -> View[Self, P]:
     """Require the page's view permission, and run the view with a statement timeout."""
 
     @wraps(view)
@@ -83,7 +83,7 @@ def timestamp_field(name: str, label: Any) -> Any:
 class PgbusAdmin(Entry):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
-    heavy: ClassVar[tuple[str, ...]] = ()  # Loading columns such as payloads would slow the change list down.
+    large_columns: ClassVar[tuple[str, ...]] = ()  # The change list does not load these.
 
     # Keep the action bar above the list: without it Django renders an inline style, which a strict Content Security Policy
     # blocks.
@@ -142,7 +142,8 @@ class PgbusAdmin(Entry):
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Let a subclass add to the detail page. `context["original"]` is the row."""
 
-    @viewing  # Django checks the permission only after loading the row, which reveals whether the row exists.
+    # Django checks the permission only after loading the row, which reveals whether the row exists.
+    @requires_view_permission
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the admin log entries of one row."""
         return super().history_view(request, object_id, extra_context)
@@ -204,7 +205,7 @@ class SinglePageAdmin(PgbusAdmin, SinglePageEntry):
 
     page_template: ClassVar[str]
 
-    @viewing
+    @requires_view_permission
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Serve the page at the list URL, to which the admin's menu links."""
         return self.page(request, self.page_template, {**self.page_context(request), **(extra_context or {})})

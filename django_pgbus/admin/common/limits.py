@@ -41,8 +41,7 @@ def statement_timeout(timeout_ms: int | None = None) -> Iterator[None]:
     if timeout_ms is None:
         timeout_ms = STATEMENT_TIMEOUT_MS
     try:
-        # Inside a caller's transaction, the timeout would outlast this block. `restore` then sets the previous one
-        # again.
+        # Inside a caller's transaction, the timeout would otherwise outlast this block.
         in_callers_transaction = not transaction.get_autocommit(using=database())
         with transaction.atomic(using=database()), time_limited(timeout_ms, restore=in_callers_transaction):
             yield

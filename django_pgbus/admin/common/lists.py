@@ -53,7 +53,7 @@ class BoundedChangeList(ChangeList):
 
     def get_queryset(self, request: HttpRequest, exclude_parameters: Any = None) -> QuerySet[Any]:
         """Return the filtered rows without their large columns."""
-        return super().get_queryset(request, exclude_parameters).defer(*self.model_admin.heavy)  # type: ignore[attr-defined]
+        return super().get_queryset(request, exclude_parameters).defer(*self.model_admin.large_columns)  # type: ignore[attr-defined]
 
     def get_results(self, request: HttpRequest) -> None:
         """Load one page of rows and attach their display data."""
@@ -70,9 +70,8 @@ class BoundedChangeList(ChangeList):
 
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
-        # Django shows "N results" beside the search field only if `full_result_count` differs from `result_count`. Make
-        # them equal to hide it in two cases: counting stopped at `MAX_COUNT` (`paginator.more`), so that N is too low,
-        # or there is no search and no filter.
+        # Django shows "N results" beside the search field only if these two counts differ. Hide it if counting stopped
+        # early, so that N is too low, or if there is no search and no filter.
         is_narrowed = self.query or self.has_active_filters
         if self.paginator.more or not is_narrowed:
             self.full_result_count = self.result_count
@@ -83,10 +82,10 @@ class ChoiceFilter(SimpleListFilter):
     """A filter with a few choices."""
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
-        """Call `chosen()`, which subclasses override, only if the URL has a value for this filter."""
+        """Filter the list only if the URL has a value for this filter."""
         value = self.value()
-        return queryset if value is None else self.chosen(queryset, value)
+        return queryset if value is None else self.filter_by(queryset, value)
 
-    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+    def filter_by(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the rows that match `value`."""
         return queryset.filter(**{str(self.parameter_name): value})

@@ -1,9 +1,4 @@
-"""
-The view of an action on one object, such as a key or a consumer group, and the base class of the pages that offer these.
-
-An `Action` loads its target (`get()`), returns a `Confirmation` to show (`ask()`), and is run once that is posted
-(`carry_out()`). Each of these may raise RefusedError, with a message for the operator.
-"""
+"""The view of an action on one object, such as a key, and the base class of the pages that offer such actions."""
 
 from __future__ import annotations
 
@@ -66,7 +61,7 @@ class AdminLog(Operator):
         LogEntry.objects.log_actions(self.user.pk, rows, CHANGE, text)
 
 
-def wrong_number(data: Data) -> str:
+def typed_number_error(data: Data) -> str:
     """
     Return an error if the confirmation page asked for the number of jobs and the operator typed another, else "".
 
@@ -86,22 +81,21 @@ def action_view(
     action: Action,
     query: Data,
     back: str,
-    then: Callable[[Data], str] | None = None,
+    success_url_for: Callable[[Data], str] | None = None,
 ) -> HttpResponse:
     """
     Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`.
 
-    An action that creates a job goes to that job instead: `then` takes its result, such as {"id": 7}, and returns the URL.
+    An action that creates a job goes to that job instead. `success_url_for` takes its result, such as {"id": 7}.
     """
     if not admin.has_all(request, *action.permissions):
         raise PermissionDenied
     if request.method not in FORM_METHODS:
         return HttpResponseNotAllowed(FORM_METHODS)
 
-    # `confirmed()` checks the form's hidden values. If they are missing or invalid, the operator is asked again.
-    is_confirmed = request.POST.get("post") == "yes" and action.confirmed(request.POST)
+    is_confirmed = request.POST.get("post") == "yes" and action.has_valid_hidden_fields(request.POST)
     try:
-        target = action.get(query)
+        target = action.find_or_refuse(query)
         if is_confirmed:
             form = action.form(target, request.POST.dict())
             outcome, error = _carry_out(request, action, target, form)
@@ -110,7 +104,6 @@ def action_view(
             outcome = action.ask(target)
             error = ""
     except RefusedError as refusal:
-        # `failed` means that an error is to blame for the refusal.
         admin.message_user(request, str(refusal), messages.ERROR if refusal.failed else messages.WARNING)
         return HttpResponseRedirect(back)
 
@@ -120,7 +113,7 @@ def action_view(
     admin.message_user(request, str(outcome.text), messages.SUCCESS if outcome.changed else messages.WARNING)
     for note in outcome.notes:
         admin.message_user(request, str(note), messages.WARNING)
-    return HttpResponseRedirect(then(outcome.document) if then else back)
+    return HttpResponseRedirect(success_url_for(outcome.document) if success_url_for else back)
 
 
 def _carry_out(
@@ -128,7 +121,7 @@ def _carry_out(
 ) -> tuple[Result | Confirmation, str]:
     """Run a confirmed action or, if the operator's input is wrong, ask again. Also return the error to show, or ""."""
     data: dict[str, Any] = request.POST.dict()
-    if error := wrong_number(data):
+    if error := typed_number_error(data):
         return action.ask(target), error
     if form is not None:
         if not form.is_valid():
@@ -138,7 +131,7 @@ def _carry_out(
     try:
         return action.carry_out(target, data, AdminLog.of(request)), ""
     except RefusedError as refusal:
-        if form is not None and refusal.invalid:  # The input is to blame. Show it again, so that it can be corrected.
+        if form is not None and refusal.invalid:  # Show the form again, so that the input can be corrected.
             return action.ask(target), str(refusal)
         raise
 
@@ -154,7 +147,6 @@ def _confirmation_page(
     context.update(confirmation.context)
     if confirmation.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):
         context["parked"] = None  # This summary names the tasks and arguments of parked jobs.
-    # These are the ids of jobs that the operator could cancel instead of carrying out this action.
     if confirmation.cancel_instead and isinstance(admin, ObjectActionAdmin):
         context["instead"] = admin.cancel_links(request, confirmation.cancel_instead)
     return admin.page(request, confirmation.template, context)
@@ -166,7 +158,7 @@ class ObjectActionAdmin(SinglePageAdmin):
     object_actions: ClassVar[tuple[Action, ...]] = ()
 
     def get_action_names(self) -> list[str]:
-        """Name the routes that `action_routes()` leads to `named_action_view()`."""
+        """Give each of `object_actions` a route."""
         return [action.name for action in self.object_actions]
 
     def may(self, request: HttpRequest, action: Action) -> bool:
@@ -181,11 +173,11 @@ class ObjectActionAdmin(SinglePageAdmin):
         """Return links to the confirmations that cancel these jobs. A page whose actions offer that overrides this."""
         return []
 
-    def home(self, request: HttpRequest) -> str:
+    def back_url(self, request: HttpRequest) -> str:
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
     def named_action_view(self, request: HttpRequest, name: str) -> HttpResponse:
         """Show or carry out the action of this name."""
         action = next(action for action in self.object_actions if action.name == name)
-        return action_view(self, request, action, request.GET, self.home(request))
+        return action_view(self, request, action, request.GET, self.back_url(request))

@@ -1,11 +1,8 @@
 """
 The routes that retry or cancel all jobs of an error group, or retry all failed jobs of a task.
 
-They turn the Errors page's query string into a job search, for the view in `jobs/selection.py`. A group's state is "dead"
-or "retrying", and `errors.JOB_STATES` gives the state of its jobs.
-
-The two routes are named "retry" and "discard" (the Cancel button), and `name` is always one of these. `act()` shows the
-confirmation page or, once that is posted, changes the jobs and redirects to `back`.
+They turn the Errors page's query string into a job search, for the view in `jobs/selection.py`. The two routes are named
+"retry" and "discard" (the Cancel button).
 """
 
 from __future__ import annotations
@@ -25,7 +22,7 @@ from django_pgbus.admin.entries import ErrorsEntry
 from django_pgbus.admin.errors.filters import job_filter, read_filters, unsupported_filters
 from django_pgbus.admin.jobs.actions import ALL_MATCHES_LABELS
 from django_pgbus.admin.jobs.search import JobSearch
-from django_pgbus.admin.jobs.selection import act, permitted_states
+from django_pgbus.admin.jobs.selection import confirm_or_carry_out, permitted_states
 from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.errors import GroupState
@@ -77,7 +74,7 @@ class GroupActionAdmin(SinglePageAdmin):
         action = RETRY_OR_RUN if len(states) > 1 else ACTION_BY_STATE_AND_ROUTE[states[0], name]
         search = _job_search(request.GET, group_id, filters, states)
         back = f"{self.url('changelist')}?{urlencode(filters)}".removesuffix("?")
-        return act(self, request, action, search, back)
+        return confirm_or_carry_out(self, request, action, search, back)
 
 
 def _selected_states(query: QueryDict, name: str, group_id: str, filters: Mapping[str, str]) -> list[GroupState]:

@@ -1,8 +1,4 @@
-"""
-What the Errors page shows besides the groups of failed jobs: open circuit breakers, and the failed entries of streams.
-
-`page.url_if_permitted()` returns "" if the user may not view its target.
-"""
+"""What the Errors page shows besides the groups of failed jobs: open circuit breakers, and the failed entries of streams."""
 
 from __future__ import annotations
 

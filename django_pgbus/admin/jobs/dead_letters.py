@@ -32,7 +32,7 @@ class DeadLetterAdmin(AllJobsAdmin, DeadLetterEntry):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
         text = gettext("This job will not be retried automatically: %(reason)s.")
-        return job_status.describe_dead(row, row.situation, text % {"reason": row.get_reason_display()})
+        return job_status.describe_dead(row, row.snapshot, text % {"reason": row.get_reason_display()})
 
     @admin.display(description=_("reason"))
     def reason_text(self, obj: Any) -> str:

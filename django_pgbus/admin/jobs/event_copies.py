@@ -3,9 +3,6 @@ Show event copies in the job pages.
 
 Publishing an event creates one job per subscribed handler, called a copy. Copies appear in the same lists as other
 jobs. A copy's page shows the published event and links to the other handlers' copies.
-
-On that page, `job.view` has the masked contents and `job.code` the handler.
-`page.url_if_permitted()` returns "" if the user may not view its target.
 """
 
 from __future__ import annotations
@@ -52,7 +49,7 @@ def copy_rows(
     page: PgbusAdmin,
     request: HttpRequest,
     copies: Sequence[Copy],
-    situation: SystemSnapshot,
+    snapshot: SystemSnapshot,
     errors: Mapping[int, Contents],
 ) -> list[dict[str, Any]]:
     """
@@ -66,7 +63,7 @@ def copy_rows(
         code = codes.of(copy.task, copy.topic, copy.event_id)
         model = job_labels.MODELS[copy.place]
         table_admin = jobs_page(page, model)  # None if the site has not registered that table
-        age = formatting.between(copy.enqueued_at, situation.pauses.now)
+        age = formatting.between(copy.enqueued_at, snapshot.pauses.now)
         rows.append(
             {
                 "job": str(copy.id),
@@ -79,7 +76,7 @@ def copy_rows(
                 "event_id": copy.event_id,
                 "event": str(copy.event_id),
                 "event_url": page.url_if_permitted(request, Subscription, q=copy.event_id),
-                "standing": job_labels.standing(copy, situation),
+                "standing": job_labels.standing(copy, snapshot),
                 "due": _due(copy, code),
                 "error": job_labels.last_error(errors[copy.id]) if copy.id in errors else "",
                 "published": gettext("%(age)s ago") % {"age": age},
@@ -124,7 +121,7 @@ def _event_fields(job: Any) -> tuple[str, ...]:
     if job.view.external_id:
         fields.append("external_id")
     fields += ["event_text", "handler_path", "payload_text"]
-    # If the contents are masked as a whole (`hidden`), the headers would show only the mask.
+    # If the contents are masked as a whole, the headers would show only the mask.
     if _event_part(job, "headers") and not job.view.hidden:
         fields.append("headers_text")
     return tuple(fields)
@@ -152,7 +149,7 @@ class EventCopiesAdmin(JobActionAdmin):
             return
         copies = stats.copies(job.event_id, MAX_COPIES + 1)
         other_copies = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
-        rows = copy_rows(self, request, other_copies, job.situation, errors={})
+        rows = copy_rows(self, request, other_copies, job.snapshot, errors={})
         context["pgbus_copies"] = formatting.first_rows(rows, MAX_COPIES)
 
     @admin.display(description=_("topic"))

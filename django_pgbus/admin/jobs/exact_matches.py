@@ -1,11 +1,7 @@
 """
-What the job list adds to a scanned page if the search text is a key, a job's id or an event's id.
+What the job list adds to a page of search results if the text is a key, a job's id or an event's id.
 
-An index finds these, however little the scan has covered. `admin.url_if_permitted()` returns "" if the user may not view its target.
-
-A *scanned page* has the matches that a search found by reading jobs newest first, within a time limit. *Locks* is the
-admin page that lists keys. In `KeyUsers`, `parked` are the ids of the jobs that wait for a key, `slots` of those that
-hold one of its concurrency slots, and `locks` and `batches` of the job or batch that holds it as a uniqueness key.
+An index finds these, however few jobs the search has scanned within its time limit.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""
-The section of a job's page that lists the concurrency slots and uniqueness keys that it holds.
-
-The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
-and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
-
-`key_name()` gives the text to show for a key, which differs from the stored key if that is hashed or contains a secret.
-A key's *reference* identifies it in a URL without exposing the secret.
-"""
+"""The section of a job's page that lists the concurrency slots and uniqueness keys that it holds."""
 
 from __future__ import annotations
 
@@ -45,7 +37,7 @@ def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str
 def _slot_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
     if concurrency_stats.slot_of(job.pk) is None:  # Most jobs have none, and then one query is enough.
         return
-    holder = describe_holders([job.pk], now=job.situation).get(job.pk)
+    holder = describe_holders([job.pk], now=job.snapshot).get(job.pk)
     if holder and (slot := holder.slot):
         yield {
             "what": gettext("Concurrency slot %(number)s") % {"number": formatting.number(slot.ordinal)},

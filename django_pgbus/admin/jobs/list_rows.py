@@ -1,12 +1,4 @@
-"""
-The rows of the job list, for `jobs.html`: each job with its status and the reason for it.
-
-A job's `place` is its table. The `snapshot` has the database's current time (`pauses.now`), the pauses and the workers.
-
-A job's `contents` are its arguments and errors with secrets masked, and `contents.code` is its task or handler.
-`texts_for()` gives the wording for what a parked job waits for. A job *waits for code* if a worker lacked its task or
-handler and parked it until another release runs it. `need_of()` returns that code, or None for any other job.
-"""
+"""The rows of the job list, for `jobs.html`: each job with its status and the reason for it."""
 
 from __future__ import annotations
 
@@ -62,7 +54,7 @@ class JobRows:
         self.snapshot = snapshot.with_waits(page.jobs)
         self.search = search
         self.list_url = list_url
-        self.workers_url = admin.url_if_permitted(request, Worker)  # empty if the user may not view that page
+        self.workers_url = admin.url_if_permitted(request, Worker)
         self.may_cancel = admin.has_all(request, "pgbus.discard_job")
         self.offers_rerun = admin.offers_rerun(request, page.filter)
 
@@ -180,8 +172,8 @@ def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: Sy
     if need_of(job.waits_for, job.key):  # The job waits for newer code, which the reason names.
         return str(status.reason)
     is_parked_and_due = job.place == stats.PARKED and job.due_at is None
-    # A job that merely waits for its turn gets a short text. If its key is stopped (`stop_of()`), for example halted by
-    # a dead letter, the status's reason explains that and is shown instead.
+    # A job that merely waits for its turn gets a short text. If its key is stopped, for example by a dead letter, the
+    # status's reason explains that and is shown instead.
     if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stop_of(job):
         return str(texts_for(job.waits_for).before_key)  # The row shows the key after these words.
     if status.reason is job_status.TASK_NOT_FOUND:

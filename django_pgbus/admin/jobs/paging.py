@@ -4,9 +4,6 @@ Read one page of the job list, in one of three ways.
 - Without a search, the newest jobs are loaded by id. The next page is `?below=ID`.
 - If an index serves the search, as for `?state=dead`, its jobs come in a more useful order. The next page is `?p=2`.
 - Any other search scans the jobs, newest first, until the page is full or its time is up. The next page is `?cursor=ID`.
-
-A scan is *cut short* if it reaches its limit of time or steps before the page is full. `places` are job tables.
-`statement_timeout()` runs its block with a statement timeout, and raises `PageTimeoutError` if that is exceeded.
 """
 
 from __future__ import annotations
@@ -146,8 +143,7 @@ def scanned_page(search: JobSearch, filter: JobFilter, cursor: str, deadline: fl
             page.total_matches = Count(len(scan.jobs), more=True)
         return page
 
-    # Say that nothing was missed after a text search or on a later page. One page of filtered jobs needs no such
-    # remark.
+    # Say that nothing was missed, except on a single page of filtered jobs, which needs no such remark.
     if is_last_page and (search.text or not is_first_page):
         page.coverage_text = gettext("The search is complete: no older job matches.")
     if is_first_page and is_last_page:

@@ -2,11 +2,7 @@
 What the job list adds for parked jobs: the holder of each job's key, and the actions on one key.
 
 A parked job's `waits_for` is the kind of its `key`: "semaphore" for a concurrency key and "key" for a uniqueness key. Other
-kinds, such as a rate limit or newer code, have no holder. `page.url_if_permitted()` returns "" if the user may not view its target.
-
-*Locks* is the admin page that lists keys. `Stuck` knows which keys are stuck and which runs are unusually long. A job
-*waits for code* if a worker lacked its task or handler and parked it until another release runs it. `need_of()` returns
-that code, or None for any other job.
+kinds, such as a rate limit or newer code, have no holder.
 """
 
 from __future__ import annotations
@@ -119,7 +115,7 @@ class ParkedList:
     def _parked_cells(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
         """Return the cells that a parked job adds to its row in the job list, or changes."""
         cells: dict[str, Any] = {**self._key_cell(job), "holder": None, "stuck": ""}
-        # `before_key` is the standard text that leads up to the key. A more specific reason stays.
+        # Drop only the standard text that leads up to the key. A more specific reason stays.
         if row["why"] == texts_for(job.waits_for).before_key:
             cells["why"] = ""  # A text such as "Waiting for the uniqueness key" would only repeat the state.
         if job.waits_for in self.visible_kinds:

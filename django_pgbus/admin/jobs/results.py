@@ -1,10 +1,4 @@
-"""
-Tell the operator what an action on jobs has done, and write it to the admin log.
-
-An action counts what it did in a `Tally`. Its `effects` have the number of jobs for each kind of change, such as
-"cancelled", and `unchanged` has the reason for each job id that it left alone. `counted(text)(3)` fills in a plural
-text.
-"""
+"""Tell the operator what an action on jobs has done, and write it to the admin log."""
 
 from __future__ import annotations
 

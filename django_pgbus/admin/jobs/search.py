@@ -3,9 +3,9 @@ The search of the job list: read it from a query string, write it back, and turn
 
     ?q=order-4711&state=dead,delayed&task=shop.tasks.charge&since=1h&until=2026-03-01+14:30
 
-Each job table (a *place*) once had a list of its own, its *former list*. The URLs of those lists still select the same
-jobs. The URL of the former list of ready and running jobs now serves the list of all jobs. So `?queue=mail` without a
-state still means only the ready and running jobs of that queue, whereas `?queue=mail&state=all` means all of its jobs.
+Each job table also has a list URL of its own, which implies a state. The list of all jobs shares its URL with the table of
+ready and running jobs, whose former list it replaces. So `?queue=mail` without a state means only the ready and running
+jobs of that queue, whereas `?queue=mail&state=all` means all of its jobs.
 """
 
 from __future__ import annotations
@@ -155,7 +155,6 @@ class JobSearch:
             raise InvalidSearchError(str(error)) from error
         if since and until and since > until:
             raise InvalidSearchError(gettext("The start of the time range must be before its end."))
-        # `parked_key()` returns the stored key, or None if its jobs must not be shown.
         key = job_list.parked_key(self.values["key"]) if "key" in self.values else ""
         batch = self._id("batch", parsed_id)
         event = self._id("event", parse_event_id)

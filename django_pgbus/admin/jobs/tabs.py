@@ -53,9 +53,8 @@ def tabs(
     """
     Return the tabs that the user may view. `current` names the active tab.
 
-    A tab is omitted if `page.url_if_permitted()` returns "", which means that the user may not view its model. The first tab would thus
-    need the permission for `Message`, although the permission for any job table opens the list. So the job list passes its
-    own URL as `all_url`. It also passes its `search`, whose filters the tabs then keep.
+    The first tab would need the permission for `Message`, although the permission for any job table opens the list. So the
+    job list passes its own URL as `all_url`. It also passes its `search`, whose filters the tabs then keep.
     """
     filters = search.values if search else {}
     kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}

@@ -2,9 +2,6 @@
 The alarms at the top of the overview.
 
 Each shows a `Problem`, whose `page` names the model of the admin page that deals with it, such as "deadletter".
-
-`pages` has the URL of each admin page that the user may view, by the name of its model. "error" is the Errors page,
-"streamlog" the Streams page and "message" the job list.
 """
 
 from __future__ import annotations
@@ -102,6 +99,5 @@ def _alarm(problem: health.Problem, url: str, retry_url: str) -> dict[str, str]:
         "cause": formatting.printable(problem.cause),
         "action": problem.action,
         "url": url + problem.query,
-        # `problem.retry` leads from that page to the confirmation of a retry. It is empty if there is nothing to retry.
         "retry_url": retry_url + problem.retry if retry_url and problem.retry else "",
     }

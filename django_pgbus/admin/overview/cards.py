@@ -1,12 +1,8 @@
 """
 The cards of the overview. Each shows one number and links to a page with details.
 
-A statistic is None if its query has failed. Its card then says "unavailable".
-
-`pages` has the URL of each admin page that the user may view, by the name of its model: "message" lists the ready and
-running jobs, "blockedexecution" the parked ones, "semaphore" is the Locks page and "runcount" is Insights.
-
-`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
+A statistic is None if its query has failed. Its card then says "unavailable". `pages` has the URL of each admin page that
+the user may view, by the name of its model.
 """
 
 from __future__ import annotations

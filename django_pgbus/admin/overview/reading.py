@@ -1,7 +1,7 @@
 """
 Read the statistics of the overview.
 
-Each statistic is a *part*, which is read only for a user who may view one of its pages. If a part fails, the overview
+Each statistic is a `Part`, which is read only for a user who may view one of its pages. If a part fails, the overview
 reports that and still shows the others.
 """
 
@@ -61,7 +61,6 @@ class OverviewData:
 
 # --- The parts ----------------------------------------------------------------------------------------------
 # The page refreshes often, so some parts run no query if an earlier part has shown that there is nothing to find.
-# `read_once()` keeps a result for the later parts. `already_read()` returns it, or None if it was not read.
 
 
 def _read_stopped_and_breakers() -> Any:
@@ -97,8 +96,7 @@ def _read_long_jobs() -> list[LongJob]:
     return long_jobs()
 
 
-# A `Part` has a label for its failure, the function that reads it (`ask`), and the pages that it belongs to. The parts
-# are read in this order: those of the health report, some with another function, and then the overview's own.
+# The parts are read in this order: those of the health report, some with another function, and then the overview's own.
 PARTS: Final[dict[str, Part]] = {
     **health.PARTS,
     "parked": replace(health.PARTS["parked"], ask=partial(read_once, parked)),

@@ -1,12 +1,8 @@
 """
 The overview's summary tables of queues, workers, streams and the database.
 
-A table lists only the `MAX_ROWS` items that most need attention, and links to the page with all. One whose query has failed
-is marked `unread`. A row's `kind` selects its colour: "lost" is red and "waiting" amber. Such a row is *marked*.
-
-`pages` has the URL of each admin page that the user may view, by the name of its model: "queuestate" is the Queues page,
-"streamlog" Streams, "runcount" Insights, "message" the job list and "blockedexecution" the list of parked jobs. A queue's
-*pace* is its recent number of runs per second.
+A table lists only the `MAX_ROWS` items that most need attention, and links to the page with all. `pages` has the URL of
+each admin page that the user may view, by the name of its model.
 """
 
 from __future__ import annotations
@@ -61,7 +57,7 @@ def summary_tables(pages: Pages, data: OverviewData) -> dict[str, Table]:
 
 def links_to_marked_tables(tables: Mapping[str, Table]) -> list[dict[str, str]]:
     """
-    Return links to the tables that have a marked row.
+    Return links to the tables that have a row marked in red or amber.
 
     Most alarms appear only once a problem has lasted for a while. A row is marked at once, so these links warn earlier.
     """

@@ -1,8 +1,4 @@
-"""
-The contents of one schedule's page: its state, options, arguments, recent runs and skipped runs.
-
-A *slot* is a time at which the schedule is due. `declared_by` is None for a schedule that was created at run time.
-"""
+"""The contents of one schedule's page: its state, options, arguments, recent runs and skipped runs."""
 
 from __future__ import annotations
 
@@ -39,12 +35,10 @@ from django_pgbus.tasks.lookup import task_at
 
 def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
     """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
-    # None if this server cannot import the task.
     task = task_at(schedule.task)
     skips = read_skips(schedule.skips)
     runs = read_runs(schedule.history)
     jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
-    # `contents` masks the arguments that the task declares sensitive, both in the payload and in any other text.
     contents = Contents(Code("task", task), schedule.payload)
     # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
     schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)

@@ -1,8 +1,4 @@
-"""
-The ModelAdmin of schedules: the list, the routes to the other pages, and the views that add and edit.
-
-`heavy` names the large columns, which the list does not load. A *slot* is a time at which a schedule is due.
-"""
+"""The ModelAdmin of schedules: the list, the routes to the other pages, and the views that add and edit."""
 
 from __future__ import annotations
 
@@ -27,7 +23,7 @@ from django.views.decorators.debug import sensitive_variables
 
 from django_pgbus.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, viewing
+from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, requires_view_permission
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.entries import ScheduleEntry
 from django_pgbus.admin.schedules.detail import detail_context
@@ -61,7 +57,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
     """The list of schedules, the page of one schedule, and the forms."""
 
     actions = None
-    heavy: ClassVar[tuple[str, ...]] = ("payload", "declared_by")
+    large_columns: ClassVar[tuple[str, ...]] = ("payload", "declared_by")
     list_display = ("name_and_task", "timing", "state", "next_run", "last_run", "outcome")
     list_display_links = None
     list_filter = (StateFilter, SourceFilter)
@@ -77,7 +73,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
 
     # --- views --------------------------------------------------------------------------------------------
 
-    @viewing
+    @requires_view_permission
     def upcoming_view(self, request: HttpRequest) -> HttpResponse:
         """Show what runs in the next 24 hours. `?p=2` selects a page."""
         return self.page(request, "schedule/upcoming.html", upcoming_context(self, request))
@@ -92,7 +88,7 @@ class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
             return HttpResponseNotAllowed(FORM_METHODS)
         return form_view(self, request)
 
-    @viewing
+    @requires_view_permission
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
@@ -191,7 +187,12 @@ def _action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, ac
     schedule_url = admin.url("change", schedule.pk)
     success_url = admin.url("changelist") if action.destroys else schedule_url
     return action_view(
-        admin, request, action, query={"name": schedule.name}, back=schedule_url, then=lambda _result: success_url
+        admin,
+        request,
+        action,
+        query={"name": schedule.name},
+        back=schedule_url,
+        success_url_for=lambda _result: success_url,
     )
 
 

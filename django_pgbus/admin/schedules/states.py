@@ -1,11 +1,4 @@
-"""
-The state of a schedule, the filters of the list, and what became of a schedule's last run.
-
-A label comes with the CSS class of its colour, such as "lost" for red. `declared_by` is NULL for a schedule that was
-created at run time.
-
-`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
-"""
+"""The state of a schedule, the filters of the list, and what became of a schedule's last run."""
 
 from __future__ import annotations
 
@@ -44,6 +37,7 @@ STATE: Final = Case(
     When(Exact(_STORED_STATE, "active"), next_slot__lt=Now() - LATE_AFTER, then=Value("late")),
     default=_STORED_STATE,
 )
+# The label of each state, and the CSS class of its colour.
 STATES: Final = {
     "active": (pgettext_lazy("schedule", "active"), "ready"),
     "paused": (pgettext_lazy("schedule", "paused"), "waiting"),
@@ -81,7 +75,7 @@ class SourceFilter(ChoiceFilter):
         """Offer the values of `?source=`."""
         return list(SOURCES.items())
 
-    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+    def filter_by(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Filter the list. An unknown value from an edited URL matches nothing."""
         if value == "code":
             return queryset.filter(declared_by__isnull=False)

@@ -2,8 +2,6 @@
 When schedules run next: the preview for one schedule, and the page of the next 24 hours.
 
 That page has one row for each schedule, so that a frequent schedule does not hide the others.
-
-A *slot* is a time at which a schedule is due. A `Timing` has either a `cron` expression or an interval, `every`.
 """
 
 from __future__ import annotations
@@ -56,7 +54,7 @@ def shown_slots(timing: Timing) -> list[dict[str, str]]:
 def upcoming_context(admin: PgbusAdmin, request: HttpRequest) -> dict[str, Any]:
     """Return one page of the schedules that are due within 24 hours, the earliest first."""
     now = store.database_now()
-    schedules = admin.get_queryset(request).filter(ENABLED, next_slot__lte=now + WINDOW).defer(*admin.heavy)
+    schedules = admin.get_queryset(request).filter(ENABLED, next_slot__lte=now + WINDOW).defer(*admin.large_columns)
     paginator = BoundedPaginator(schedules.order_by("next_slot", "pk"), admin.list_per_page)
     page = paginator.get_page(request.GET.get("p"))
     rows = [

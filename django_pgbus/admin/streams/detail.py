@@ -1,19 +1,11 @@
 """
 The contents of one stream's page: its cards, consumer groups, leases, retention and partitions.
 
-`failed.py` adds the failed entries. In a row, an empty text or URL makes the template leave out that note, link or button.
+In a row, an empty text or URL makes the template leave out that note, link or button. If a table has a "most", the template
+says that only so many rows are listed.
 
-A consumer group has finished the entries up to the position `committed`, and has claimed those up to `claimed`.
-`unhandled` counts the entries that it has still to handle, and `lag` all positions after `committed`, including those of
-rolled-back appends. It has a `backoff` while its handler has asked to be called again later. Its `ready` and `running`
-count retry entries.
-
-A stream `has_log` unless its table is missing. Its `worst` group has the most unhandled entries. Here, the *override*
-(`drops_unhandled`) lets retention delete entries that a group has not handled.
-
-A `Count` is false if it is zero. Its `more` means that counting stopped early, so that its `number` is a lower bound. If
-a table has a "most", the template says that only so many rows are listed. "decisions" are action buttons. `singular` and
-`singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
+A consumer group has finished the entries up to the position `committed`. `unhandled` counts the entries that it has still
+to handle, and `lag` all later positions, including those of rolled-back appends.
 """
 
 from __future__ import annotations
@@ -252,7 +244,7 @@ def _lease_label(lease: LeaseState) -> tuple[str, str]:
 def _retention(
     admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState, partitions: Sequence[PartitionState]
 ) -> dict[str, Any]:
-    """Return how long entries are kept, the groups that delay their deletion ("pins"), and the override button."""
+    """Return how long entries are kept, the groups that delay their deletion, and the button to delete them anyway."""
     # Without retention nothing expires, but an earlier override can still be withdrawn.
     offers_override = (stream.retention is not None or stream.drops_unhandled) and admin.may(request, OVERRIDE)
     override_label = _("Keep unhandled entries") if stream.drops_unhandled else _("Drop unhandled entries on expiry")

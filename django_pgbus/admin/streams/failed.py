@@ -3,13 +3,6 @@ The table of failed entries on a stream's page, and the page of one failed entry
 
 The table is paged, and has three sections in this order: dead letters, entries that are retrying, and entries that have not
 failed but wait, because they are snoozed or follow another entry with their key.
-
-A `PageStart` says where a page begins: (section, position, group id). An entry with the status "ready" waits to run. A
-stream `has_log` unless its table, and so its payloads, are missing. A *consumer* is a group's handler with its options,
-or None if this server cannot import it. "decisions" are action buttons.
-
-A `Count` is false if it is zero. Its `more` means that counting stopped early, so that its `number` is a lower bound.
-`singular` and `singular_lazy` are gettext under names that `makemessages` skips, for a text that also has plural forms.
 """
 
 from __future__ import annotations
@@ -153,7 +146,6 @@ def _masked_rows(
     # The rows show no payloads, but only the payloads tell which values are sensitive.
     ids_to_load = [entry.id for entry in page_entries if sensitive_keys or entry.key]
     payloads = stats.payloads(stream.id, ids_to_load, MAX_PREVIEWED_BYTES) if stream.has_log else {}
-    # For each entry, the number of later entries with the same key that wait for it.
     waiting_behind = stats.waiting_behind(page_entries)
 
     rows = []
@@ -256,7 +248,7 @@ def _masked_details(stream: StreamState, entry: FailedEntryDetail, *, shows_payl
     content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
     entry, masked_payload = masked_entry(entry, consumer, content.payload, masking.sensitive)
     payload = None
-    # The payload is None if the stream no longer stores the entry. `hidden_because` is a reason to hide all of it.
+    # The payload is None if the stream no longer stores the entry.
     if shows_payload and content.payload is not None:
         payload = pretty(MASK if masking.hidden_because else masked_payload)
     traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)

@@ -1,15 +1,8 @@
 """
 The timeline's rows for the life of one job: its waits, its attempts and what comes next.
 
-Only failed attempts and the current state are stored, so the waits are inferred from the gaps between them. A row's `kind`
-names a colour, and a row without an `end` is an instant.
-
-The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
-and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
-`view.attempts` has the latest failure first.
-
-`job.delivery` counts how often the job was claimed. `stored_rows` are the rows whose times are stored and not inferred.
-A row that `waits` is drawn as a thin bar. The kind "lost" is the colour of failures.
+Only failed attempts and the current state are stored, so the waits are inferred from the gaps between those `stored_rows`.
+A job's `view.attempts` has the latest failure first.
 """
 
 from __future__ import annotations
@@ -135,7 +128,7 @@ def _deadline(job: Any) -> Iterator[Row]:
 
 
 def _ready_or_running(job: Any) -> Iterator[Row]:
-    now = job.situation.pauses.now
+    now = job.snapshot.pauses.now
     is_running = job.leased_until is not None
     ready_until = job.claimed_at if is_running and job.claimed_at else now
     in_queue = gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)}
@@ -158,9 +151,8 @@ def _ready_or_running(job: Any) -> Iterator[Row]:
 
 
 def _delayed(job: Any) -> Iterator[Row]:
-    if job.situation.waits_without_timeout(
-        job
-    ):  # A workflow waits for children or a message, and not for its due time.
+    # A workflow may wait for children or a message, and not for its due time.
+    if job.snapshot.waits_without_timeout(job):
         return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
@@ -173,13 +165,13 @@ def _delayed(job: Any) -> Iterator[Row]:
 def _parked(job: Any) -> Iterator[Row]:
     yield Row(
         start=job.parked_at,
-        end=job.situation.pauses.now,
+        end=job.snapshot.pauses.now,
         waits=True,
         text=_("Parked"),
         detail=str(texts_for(job.waits_for).state),
         kind="waiting",
     )
-    if job.situation.due_at(job):
+    if job.snapshot.due_at(job):
         yield Row(
             start=job.due_at,
             text=_("Due"),
@@ -234,4 +226,4 @@ def _has_unfailed_run(job: Any) -> bool:
 
 def _on_worker(job: Any, worker: Any) -> str:
     """Return "on <worker name>", or "" if there is no worker."""
-    return gettext("on %(worker)s") % {"worker": formatting.printable(job.situation.name_of(worker))} if worker else ""
+    return gettext("on %(worker)s") % {"worker": formatting.printable(job.snapshot.name_of(worker))} if worker else ""

@@ -1,12 +1,4 @@
-"""
-The timeline of a job: its own history and steps, among the other jobs of its chain or Celery canvas.
-
-The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
-and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
-
-A *canvas* is a set of Celery tasks that were composed into one workflow, such as a chain or a chord. The *members* are
-the jobs of the chain or canvas that this job is in. `job_rows()` returns a row for each job that still exists, by id.
-"""
+"""The timeline of a job: its own history and steps, among the other jobs of its chain or Celery canvas."""
 
 from __future__ import annotations
 
@@ -44,7 +36,7 @@ class Members(NamedTuple):
 
 def job_timeline(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, Any]:
     """Return the context of `timeline.html` for a job's page."""
-    now = job.situation.pauses.now
+    now = job.snapshot.pauses.now
     until = _ended_at(job) or now
     steps, step_notes = step_rows(page, request, job, until)
     own_rows = list(merge(history_rows(job, steps, until), steps, key=attrgetter("start")))
@@ -70,7 +62,7 @@ def _canvas_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members
     position = ids.index(job.pk)
     neighbour_ids = ids[max(position - MAX_NEIGHBOURS, 0) : position + MAX_NEIGHBOURS + 1]
     dead_ids = DeadLetter.objects.using(database()).filter(pk__in=ids).order_by("pk").values_list("pk", flat=True)
-    rows = job_rows(page, request, [*neighbour_ids, *dead_ids[:MAX_NEIGHBOURS]], job.situation)
+    rows = job_rows(page, request, [*neighbour_ids, *dead_ids[:MAX_NEIGHBOURS]], job.snapshot)
 
     total = formatting.count(Count(len(ids), more=len(ids) >= MAX_SHOWN_CANVAS_JOBS))
     note = gettext("Jobs of this Celery canvas: %(shown)s of %(total)s") % {"shown": len(rows), "total": total}
@@ -80,7 +72,7 @@ def _canvas_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members
 def _chain_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members:
     """Return the links around the job in its chain, including those that have no job yet or have none any more."""
     links, total = job.view.chain()
-    rows_of_jobs = job_rows(page, request, [link.id for link in links], job.situation)
+    rows_of_jobs = job_rows(page, request, [link.id for link in links], job.snapshot)
     rows = {}
     for link in links:
         task = formatting.path_html(formatting.shortened(link.task, MAX_ARGUMENT_CHARACTERS))

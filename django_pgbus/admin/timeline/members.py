@@ -1,9 +1,4 @@
-"""
-The timeline's rows for other jobs: the members of a batch, chain or canvas, and the children of a workflow.
-
-A job's `place` is its table, and `since` is when it entered its state. `situation` has the workers, the pauses, and the
-database's time as `pauses.now`. `page.url_if_permitted()` returns "" if the user may not view its target.
-"""
+"""The timeline's rows for other jobs: the members of a batch, chain or canvas, and the children of a workflow."""
 
 from __future__ import annotations
 
@@ -27,10 +22,10 @@ from django_pgbus.reporting.job_status import SystemSnapshot, describe_job
 from django_pgbus.reporting.masking import Contents, listed_contents
 
 
-def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situation: SystemSnapshot) -> dict[int, Row]:
+def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], snapshot: SystemSnapshot) -> dict[int, Row]:
     """Return a row for each of these jobs that still exists, by id. The number of queries does not depend on `ids`."""
     jobs = load_jobs(ids)
-    situation = situation.with_waits(jobs)
+    snapshot = snapshot.with_waits(jobs)
     # Only users who may view dead letters see their errors.
     dead_letters = (
         [job for job in jobs if job.place == stats.DEAD] if page.url_if_permitted(request, DeadLetter) else []
@@ -39,10 +34,8 @@ def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situati
 
     rows = {}
     for job in jobs:
-        status = describe_job(job, situation)
-        url = page.url_if_permitted(
-            request, MODELS[job.place], "change", quote(job.id)
-        )  # empty if the user may not view it
+        status = describe_job(job, snapshot)
+        url = page.url_if_permitted(request, MODELS[job.place], "change", quote(job.id))
         has_started = job.started_at is not None
         has_ended = job.place in {stats.DONE, stats.DEAD}
         rows[job.id] = Row(
@@ -52,23 +45,23 @@ def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situati
             # A job that has started shows its wait and then its run. Any other job shows only its wait.
             queued=job.enqueued_at if has_started else None,
             start=job.started_at if has_started else job.enqueued_at,
-            end=job.since if has_ended else situation.pauses.now,
+            end=job.since if has_ended else snapshot.pauses.now,
             waits=not has_started,
             kind=status.kind.value,
             state=status.state,
             reason=status.reason if url else "",
-            detail=_detail(job, situation, dead_contents.get(job.id)),
+            detail=_detail(job, snapshot, dead_contents.get(job.id)),
         )
     return rows
 
 
-def _detail(job: ListedJob, situation: SystemSnapshot, dead_contents: Contents | None) -> str:
+def _detail(job: ListedJob, snapshot: SystemSnapshot, dead_contents: Contents | None) -> str:
     """Return a line such as "Job 7 · in queue mail · 3 attempts". It ends with the error in `dead_contents`, if any."""
     parts = [
         gettext("Job %(id)s") % {"id": job.id},
         gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)},
     ]
-    if due_at := situation.due_at(job):
+    if due_at := snapshot.due_at(job):
         parts.append(gettext("due %(time)s") % {"time": formatting.timestamp(due_at)})
     if job.attempts > 1 or job.exception:
         parts.append(_attempts_text(job))
@@ -84,7 +77,7 @@ def _attempts_text(job: ListedJob) -> str:
 
 
 def batch_rows(
-    page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], per_state: int, situation: SystemSnapshot
+    page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], per_state: int, snapshot: SystemSnapshot
 ) -> dict[int, list[Row]]:
     """
     Return, by batch, rows for its first dead, unfinished and finished members, and a link to any others.
@@ -94,7 +87,7 @@ def batch_rows(
     # A group is (batch id, job ids), and a batch has up to three. The extra id tells whether a group has more members.
     groups = batch_stats.first_members(batches, per_state + 1) if batches else []
     listed_ids = [id for _batch, ids in groups for id in ids[:per_state]]
-    rows_by_job = job_rows(page, request, listed_ids, situation)
+    rows_by_job = job_rows(page, request, listed_ids, snapshot)
 
     rows_by_batch: dict[int, list[Row]] = {batch: [] for batch in batches}
     for batch, ids in groups:

@@ -2,11 +2,7 @@
 The timeline's rows for the steps of a workflow: one page of them in full, and the others in groups.
 
 `?step=51` shows the page that begins with that step, and its value at any size. By default, the last steps are shown.
-A step's `kind` is "step", "sleep", "receive" or "gather". The `children` of a gather are the batch of jobs that it waits
-for. `job.view` has the job's masked contents.
-
-A `StepGroup` summarizes consecutive steps that are not on the page: those numbered `first` to `last`. `until` is when
-the job ended, or else the current time. A row's `kind` names its colour, and a row that `waits` has a thin bar.
+`until` is when the job ended, or else the current time.
 """
 
 from __future__ import annotations
@@ -106,7 +102,7 @@ def _children_rows(
     if not batch_ids:
         return {}
     per_gather = max(MAX_CHILDREN // len(batch_ids), 1)
-    return batch_rows(page, request, batch_ids, per_state=per_gather, situation=job.situation)
+    return batch_rows(page, request, batch_ids, per_state=per_gather, snapshot=job.snapshot)
 
 
 def _duration(step: ShownStep, until: datetime) -> StepDuration:
@@ -203,9 +199,7 @@ def _value(job: Any, step: ShownStep) -> dict[str, Any] | None:
 def _step_detail(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> SafeString | str:
     """Return the end of a sleep, the key and timeout of a receive, or the progress of a gather."""
     due = formatting.timestamp(step.due_at)
-    if (
-        step.name == UNFINISHED_STEP
-    ):  # pgbus itself adds this step to the workflow, in the case that the text describes.
+    if step.name == UNFINISHED_STEP:  # pgbus itself adds this step to the workflow.
         text = gettext(
             "The job was suspended while an asyncio task outside its steps was unfinished, so it runs again by "
             "%(time)s. Move that work into a step, or end the task before the wait."

@@ -245,8 +245,8 @@ def test_the_admin_needs_the_permission_asks_first_and_logs(done, client, django
 @pytest.mark.django_db(transaction=True)
 def test_an_event_that_is_completed_after_the_confirmation_is_not_repeated(admin_client):
     cancel(cancelled := picked_up())
-    shown = RERUN.ask(RERUN.get({"job": cancelled.id}))
+    shown = RERUN.ask(RERUN.find_or_refuse({"job": cancelled.id}))
     complete(picked_up(cancelled.event))
-    assert RERUN.ask(RERUN.get({"job": cancelled.id})).warning != shown.warning
+    assert RERUN.ask(RERUN.find_or_refuse({"job": cancelled.id})).warning != shown.warning
     admin_client.post(reverse("admin:pgbus_archived_rerun", args=[cancelled.id]), {"post": "yes", **dict(shown.hidden)})
     assert len(pick_up(claim_event()).skipped) == 1
