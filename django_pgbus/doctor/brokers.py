@@ -2,11 +2,9 @@
 The check of `pgbus_doctor` for brokers, and for the relays and inboxes that use them.
 
 This is the only diagnostic that contacts a broker. It asks only about streams and subscriptions that exist, because
-`Transport.status()` creates missing ones. A *subscription* is an inbox's position in the broker's stream.
+`Transport.status()` creates missing ones. A subscription is an inbox's position in the broker's stream.
 
-`_warn()` and `_fail()` make a finding from a text and a remedy. Its `where` names the object that it is about. A
-`BrokerStatus` is what the broker reports about its stream and, if one was given, about a subscription. A limit of None
-means unlimited.
+In a `BrokerStatus`, a limit of None means unlimited.
 """
 
 from __future__ import annotations
@@ -155,7 +153,7 @@ def _subscription_findings(
         if subscription.name in own_read_positions or any(subscription.takes(subject) for subject in sent_subjects)
     ]
     for subscription in relevant_subscriptions[:MAX_CHECKED_SUBSCRIPTIONS]:
-        # `since()` does not count a deleted message as missed if the inbox had already read past it.
+        # A deleted message is not missed if the inbox had already read past it.
         status = transport.status(subscription).since(own_read_positions.get(subscription.name, 0))
         yield from _backlog_findings(subscription, status)
 

@@ -1,11 +1,4 @@
-"""
-The check of `pgbus_doctor` that PostgreSQL allows as many connections as the running workers may need.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-
-A *budget* is the most connections that one worker process can need: `total` in all, of which `groups` are for its
-consumer groups.
-"""
+"""The check of `pgbus_doctor` that PostgreSQL allows as many connections as the running workers may need."""
 
 from __future__ import annotations
 

@@ -1,10 +1,7 @@
 """
 Compare the indexes in the database with those that the pgbus models need. `schema.py` runs this for `pgbus_doctor`.
 
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-
-An index in the database is a row of `schema_sql.INDEXES`. `editor` is a schema editor, which only writes the SQL for the
-remedies.
+An index in the database is a row of `schema_sql.INDEXES`. The schema editor only writes the SQL for the remedies.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""
-The checks of `pgbus_doctor` that the database role has every privilege a worker needs, and that visitors have none.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-"""
+"""The checks of `pgbus_doctor` that the database role has every privilege a worker needs, and that visitors have none."""
 
 from __future__ import annotations
 

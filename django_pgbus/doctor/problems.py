@@ -2,8 +2,8 @@
 Add the problems that `pgbus status` reports to the doctor's findings, so that the doctor calls none of them "ok".
 
 They are warnings, which leave the exit code alone: a dead letter must not block the deployment of its fix.
-A *subject* is the name of one of the doctor's checks. The `where` of a problem or finding names the object that it is about,
-such as a queue, and is empty if it is about the whole subject.
+A subject is the name of one of the doctor's checks. The `where` of a problem or finding names the object that it is
+about, such as a queue, and is empty if it is about the whole subject.
 """
 
 from __future__ import annotations

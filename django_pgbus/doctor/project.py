@@ -1,8 +1,4 @@
-"""
-The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-"""
+"""The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
 """
 The check of `pgbus_doctor` that the jobs of every queue can run.
 
-A *backlog* is the row for a queue that has jobs. It has the name (`queue`), the number of `jobs`, and the queue's pause.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
+A `backlog` is the row for a queue that has jobs. It has the name (`queue`), the number of `jobs`, and the queue's pause.
 """
 
 from __future__ import annotations
@@ -87,7 +85,6 @@ def _unserved_finding(backlog: Any, served_names: Collection[str]) -> Finding:
 
 def _failing_queues(workers: Sequence[WorkerStats]) -> list[str]:
     """Return the queues whose recent runs have all failed, except those that are paused or have no worker."""
-    # `paces()` returns the statistics of each queue's recent runs. If they cannot be read, `or_empty()` returns none.
     paused_queues = pauses().queues
     return [
         name

@@ -4,8 +4,6 @@ The check of `pgbus_doctor` for the sequences that number jobs and stream entrie
 Workers rely on increasing positions when they claim jobs (docs/architecture/floor.md) and stream entries. If the data was
 copied without its sequences, by logical replication or a data-only dump, the sequences return numbers that are in use.
 A sequence's `last` is the number that it has last returned, or None if this role may not read it.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""
-The checks of `pgbus_doctor` for the PostgreSQL server: its version, its clock and notifications.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-"""
+"""The checks of `pgbus_doctor` for the PostgreSQL server: its version, its clock and notifications."""
 
 from __future__ import annotations
 

@@ -2,12 +2,7 @@
 The check of `pgbus_doctor` for streams, and `--repair-cursor`, which restarts a halted consumer group.
 
 `check()` compares what this code declares (the registries `streams` and `consumers`) with what the database stores and
-which workers are running. Each kind of problem has a function that yields its findings. A `Finding` takes a grade, the
-check's name, the problem, and optionally a remedy and, as `where`, the name of what it is about.
-
-A group is *halted* if its cursor does not match its stream, for example after a restore. It is *awaited* if `migrate` has
-created it, but no worker has run it yet. `stored_streams` holds the states of the database's streams with their groups, and
-`snapshot` lists the running workers.
+which workers are running. A group is halted if its cursor does not match its stream, for example after a restore.
 """
 
 from __future__ import annotations
@@ -182,7 +177,7 @@ def _read_cursors(group_ids: list[int]) -> list[Any]:
 
 def _inactive_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot) -> Iterator[Finding]:
     """Report consumer groups that are not declared in code, are paused, have no worker, or back off."""
-    awaited_names = _awaited_group_names()
+    never_run_names = _migrated_but_never_run()
     for stream in stored_streams:
         if stream.more_groups:
             yield Finding(
@@ -192,12 +187,14 @@ def _inactive_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot
             )
 
         for group in stream.groups:
-            is_awaited = f"{stream.name}/{group.name}" in awaited_names
-            if finding := _why_inactive(stream.name, group, snapshot, is_awaited=is_awaited):
+            was_never_run = f"{stream.name}/{group.name}" in never_run_names
+            if finding := _why_inactive(stream.name, group, snapshot, was_never_run=was_never_run):
                 yield finding
 
 
-def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot, *, is_awaited: bool) -> Finding | None:
+def _why_inactive(
+    stream_name: str, group: GroupState, snapshot: SystemSnapshot, *, was_never_run: bool
+) -> Finding | None:
     """Return the first reason why a stored group handles no entries, or None if there is nothing to report here."""
     name = f"{stream_name}/{group.name}"
     if (stream_name, group.name) not in consumers:
@@ -205,7 +202,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
             Grade.WARN,
             "streams",
             f"{name} exists in the database, but this code does not declare it",
-            _undeclared_remedy(stream_name, group, is_awaited=is_awaited),
+            _undeclared_remedy(stream_name, group, was_never_run=was_never_run),
             where=name,
         )
     if group.paused:
@@ -218,7 +215,7 @@ def _why_inactive(stream_name: str, group: GroupState, snapshot: SystemSnapshot,
         )
 
     # `_groups_never_run()` and `_halted_groups()` report these.
-    if is_awaited or group.halt_reason is not None:
+    if was_never_run or group.halt_reason is not None:
         return None
 
     # A stalled group has work to do even if no unhandled entries are counted for it.
@@ -248,7 +245,7 @@ def _has_worker(name: str, snapshot: SystemSnapshot) -> bool:
     return any(worker.runs(name) for worker in snapshot.workers)
 
 
-def _undeclared_remedy(stream_name: str, group: GroupState, *, is_awaited: bool) -> str:
+def _undeclared_remedy(stream_name: str, group: GroupState, *, was_never_run: bool) -> str:
     """Return the advice for a stored group that this code does not declare, with the Python code that deletes it."""
     delete = f"ConsumerGroup.objects.get(stream__name={stream_name!r}, name={group.name!r}).delete()"
     loss = _loss_if_deleted(group)
@@ -259,7 +256,7 @@ def _undeclared_remedy(stream_name: str, group: GroupState, *, is_awaited: bool)
             "This group sends remote jobs. Restore PGBUS['REMOTES'] and its broker, and run a worker until all jobs are "
             f"sent. Delete the group only if you no longer need it, which abandons {loss}: {delete}"
         )
-    if is_awaited:
+    if was_never_run:
         return (
             "`migrate` created the group, but no worker has run it. Unless another service declares it, it stops holding "
             f"back retention {declarations.MAX_AWAITED.days} days later. Deleting it abandons {loss}: {delete}"
@@ -294,12 +291,11 @@ def _groups_never_run(stored_streams: list[StreamState], snapshot: SystemSnapsho
     if not declared:
         return
 
-    # The (stream, group) pairs among these that have a row in the database.
-    stored = groups.stored(declared)
-    awaited_names = _awaited_group_names()
+    stored_pairs = groups.stored(declared)
+    never_run_names = _migrated_but_never_run()
     for stream, group in declared:
         name = f"{stream}/{group}"
-        was_never_run = (stream, group) not in stored or name in awaited_names
+        was_never_run = (stream, group) not in stored_pairs or name in never_run_names
         if was_never_run and not _has_worker(name, snapshot):
             yield Finding(
                 Grade.WARN,
@@ -330,7 +326,7 @@ def _undeclared_streams() -> Iterator[Finding]:
             )
 
 
-def _awaited_group_names() -> set[str]:
+def _migrated_but_never_run() -> set[str]:
     """Return the groups that `migrate` has created, however recently, and that no worker has run, as STREAM/GROUP."""
     return {row.name for row in group_sql.AWAITED_GROUPS.rows(age=timedelta(0))}
 

@@ -1,8 +1,4 @@
-"""
-The check of `pgbus_doctor` that the code of the waiting jobs can be imported.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
-"""
+"""The check of `pgbus_doctor` that the code of the waiting jobs can be imported."""
 
 from __future__ import annotations
 

@@ -1,10 +1,8 @@
 """
 The checks of `pgbus_doctor` that autovacuum removes dead rows and that no old transaction blocks it.
 
-A *holder* is something that can block vacuum. Its `kind` is "session", "prepared transaction", "replication slot" or
+A `holder` is something that can block vacuum. Its `kind` is "session", "prepared transaction", "replication slot" or
 "standby". `seconds` is its age, or None if this role may not see that, and `behind` is its age in transactions.
-
-A `Finding` takes a grade, the check's name, a text and a remedy. Its `where` names the object that it is about.
 """
 
 from __future__ import annotations

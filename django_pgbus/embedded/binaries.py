@@ -53,27 +53,24 @@ def _likely_folders() -> Iterator[Path]:
 
 def copy_wheel(wheel: Path, install: Path, copy: Path) -> None:
     """Atomically copy a wheel's PostgreSQL installation and its bundled libraries."""
-    part = Path(tempfile.mkdtemp(dir=copy.parent))
-    (part / wheel.name).mkdir()
-    shutil.copytree(install, part / wheel.name / install.name, symlinks=True)
+    staging = Path(tempfile.mkdtemp(dir=copy.parent))
+    (staging / wheel.name).mkdir()
+    shutil.copytree(install, staging / wheel.name / install.name, symlinks=True)
     libraries = wheel.with_name(f"{wheel.name}.libs")  # The binaries load their shared libraries from here.
     if libraries.is_dir():
-        shutil.copytree(libraries, part / libraries.name)
-    for place in (part, *part.rglob("*")):  # The wheel may have been installed with a restrictive umask.
-        if not place.is_symlink():
-            place.chmod(place.stat().st_mode | (0o055 if place.stat().st_mode & 0o100 else 0o044))
+        shutil.copytree(libraries, staging / libraries.name)
+    for path in (staging, *staging.rglob("*")):  # The wheel may have been installed with a restrictive umask.
+        if not path.is_symlink():
+            path.chmod(path.stat().st_mode | (0o055 if path.stat().st_mode & 0o100 else 0o044))
     try:
-        part.rename(copy)
+        staging.rename(copy)
     except OSError:  # Another process made the copy first.
-        shutil.rmtree(part)
+        shutil.rmtree(staging)
 
 
 def numbers_in(text: str) -> list[int]:
     """Return the integers in a string, such as a version or a path that contains one."""
     return [int(digits) for digits in re.findall(r"\d+", text)]
-
-
-# --- The exception that the embedded server raises ----------------------------------------------------------
 
 
 class EmbeddedPostgresError(RuntimeError):
@@ -105,9 +102,9 @@ class ServerUser:
         """
         if os.geteuid() != 0:
             return None
-        for place in (folder / "cluster", folder):
+        for path in (folder / "cluster", folder):
             with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-                if (owner := place.stat()).st_uid != 0:
+                if (owner := path.stat()).st_uid != 0:
                     return cls(owner.st_uid, owner.st_gid)
         for name in ("postgres", "nobody"):
             with contextlib.suppress(KeyError):
@@ -139,19 +136,19 @@ class ServerUser:
 
     def reachable_folder(self, folder: Path) -> Path:
         """Return `folder`, or a substitute in `PGBUS_ROOT_DIR` if this user cannot enter it."""
-        parent = next(place for place in folder.parents if place.exists())
+        parent = next(path for path in folder.parents if path.exists())
         if self._can_run("/bin/sh", "-c", 'cd "$1"', "sh", str(folder if folder.exists() else parent)):
             return folder
         return self._root_folder() / f"data-{short_hash(str(folder))}"
 
     def _root_folder(self) -> Path:
-        place = Path(os.environ.get("PGBUS_ROOT_DIR", "/var/tmp/pgbus-root"))  # noqa: S108  (its owner is checked)
+        path = Path(os.environ.get("PGBUS_ROOT_DIR", "/var/tmp/pgbus-root"))  # noqa: S108  (its owner is checked)
         with contextlib.suppress(FileExistsError):
-            place.mkdir(parents=True)
-            place.chmod(0o755)  # Override the umask.
-        if place.is_symlink() or place.stat().st_uid != 0:
-            raise EmbeddedPostgresError(f"{place} belongs to {user_name(place.stat().st_uid)}; set PGBUS_ROOT_DIR.")
-        return place
+            path.mkdir(parents=True)
+            path.chmod(0o755)  # Override the umask.
+        if path.is_symlink() or path.stat().st_uid != 0:
+            raise EmbeddedPostgresError(f"{path} belongs to {user_name(path.stat().st_uid)}; set PGBUS_ROOT_DIR.")
+        return path
 
     def _can_run(self, *command: str) -> bool:
         null = subprocess.DEVNULL

@@ -56,7 +56,7 @@ class EmbeddedPostgres:
         self.binaries = self._recorded_binaries() or find_binaries()
         if self._server_user:
             self.binaries = self._server_user.reachable_binaries(self.binaries)
-        self._users: int | None = None
+        self._users_file: int | None = None
 
     @property
     def cluster(self) -> Path:
@@ -98,7 +98,7 @@ class EmbeddedPostgres:
         """
         with self._locked():
             self._check_version()
-            self._join()  # This comes first, so that the watcher also cleans up after an interrupted start.
+            self._register_as_user()  # This comes first, so that the watcher also cleans up after an interrupted start.
             if not self.answers():
                 if not self.cluster.exists():
                     self._create_cluster()
@@ -136,10 +136,10 @@ class EmbeddedPostgres:
     def _check_ownership(self) -> None:
         if os.geteuid() == 0:
             return
-        for place in (self.folder, self.cluster, *(self.folder / name for name in ("lock", "users", "keeper"))):
-            if place.exists() and (owner := place.stat().st_uid) != os.geteuid():
+        for path in (self.folder, self.cluster, *(self.folder / name for name in ("lock", "users", "keeper"))):
+            if path.exists() and (owner := path.stat().st_uid) != os.geteuid():
                 raise EmbeddedPostgresError(
-                    f"{place} belongs to {user_name(owner)}, you are {user_name(os.geteuid())}: it was made by a run as "
+                    f"{path} belongs to {user_name(owner)}, you are {user_name(os.geteuid())}: it was made by a run as "
                     f"another user (root, probably). Delete {self.folder} as that user, or set DATABASE_URL."
                 )
 
@@ -152,13 +152,13 @@ class EmbeddedPostgres:
 
     @contextlib.contextmanager
     def _locked(self) -> Iterator[None]:
-        file = self._lock_file()
+        file = self._open_and_lock()
         try:
             yield
         finally:
             os.close(file)
 
-    def _lock_file(self) -> int:
+    def _open_and_lock(self) -> int:
         while True:
             self._ensure_folder()
             with contextlib.suppress(FileNotFoundError):  # Retry if the folder was deleted while waiting for the lock.
@@ -223,16 +223,16 @@ class EmbeddedPostgres:
         conf.chmod(0o644)  # Root's umask may be 077. The enclosing folder has mode 0700, so this is safe.
 
     def _make_socket_folder(self) -> None:
-        place = self.socket_folder
-        if place == self.cluster:
+        path = self.socket_folder
+        if path == self.cluster:
             return
         with contextlib.suppress(FileExistsError):
-            place.mkdir(mode=0o700)
-            self._chown_to_server_user(place)
+            path.mkdir(mode=0o700)
+            self._chown_to_server_user(path)
         expected = self._server_user.uid if self._server_user else os.geteuid()
-        if place.is_symlink() or place.stat().st_uid != expected:
+        if path.is_symlink() or path.stat().st_uid != expected:
             raise EmbeddedPostgresError(
-                f"{place} belongs to another user; delete it or use a shorter path than {self.folder}."
+                f"{path} belongs to another user; delete it or use a shorter path than {self.folder}."
             )
 
     def _delete_stale_pid_file(self) -> None:
@@ -240,19 +240,19 @@ class EmbeddedPostgres:
         file = self.cluster / "postmaster.pid"
         with contextlib.suppress(OSError, ValueError, IndexError):
             process = Path("/proc") / str(int(file.read_text().splitlines()[0]))
-            foreign = not (process / "comm").read_text().startswith("postgres")
+            is_other_program = not (process / "comm").read_text().startswith("postgres")
             # Without the SYS_PTRACE capability, even root cannot inspect the process that has this pid beyond its name.
             with contextlib.suppress(PermissionError):
-                foreign = foreign or (process / "cwd").readlink() != self.cluster
-            if foreign:
+                is_other_program = is_other_program or (process / "cwd").readlink() != self.cluster
+            if is_other_program:
                 file.unlink()
 
     # -- joining and stopping ---------------------------------------------------------------------
 
-    def _join(self) -> None:
-        if self._users is None:
-            self._users = self._open("users")
-            fcntl.flock(self._users, fcntl.LOCK_SH)
+    def _register_as_user(self) -> None:
+        if self._users_file is None:
+            self._users_file = self._open("users")
+            fcntl.flock(self._users_file, fcntl.LOCK_SH)
         keeper = self._open("keeper")
         with contextlib.suppress(BlockingIOError):  # A watcher process is already running.
             fcntl.flock(keeper, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -316,9 +316,9 @@ class EmbeddedPostgres:
             done.stdout = out.read()
         return done
 
-    def _chown_to_server_user(self, place: Path) -> None:
+    def _chown_to_server_user(self, path: Path) -> None:
         if self._server_user:
-            os.chown(place, self._server_user.uid, self._server_user.gid, follow_symlinks=False)
+            os.chown(path, self._server_user.uid, self._server_user.gid, follow_symlinks=False)
 
 
 def _without_pg_variables() -> dict[str, str]:

@@ -6,7 +6,7 @@ import re
 from typing import Final
 from uuid import UUID, uuid5
 
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.utils.reprs import escaped
 
@@ -30,7 +30,7 @@ def text_to_store(value: UUID | str) -> str:
     if isinstance(value, UUID) or _UUID_TEXT.fullmatch(value):
         return ""
     text = escaped(value[:MAX_SHOWN_CHARACTERS])
-    if first_missing(text) is not None:  # The database's encoding lacks one of the characters.
+    if first_unstorable(text) is not None:  # The database's encoding lacks one of the characters.
         text = text.encode("ascii", "backslashreplace").decode()
     return f"{text}..." if len(value) > MAX_SHOWN_CHARACTERS else text
 

@@ -20,7 +20,7 @@ from django_pgbus.exceptions import InvalidPayload, Snooze
 from django_pgbus.execution import aborting, endings
 from django_pgbus.execution.failures import FailureDescription, describe, path_of
 from django_pgbus.execution.runnable import Invocation
-from django_pgbus.formats.document import for_error_entry, options_in
+from django_pgbus.formats.document import max_attempts_entry, options_in
 from django_pgbus.jobs.outcomes import (
     EXPECTED,
     EXPIRED,
@@ -129,7 +129,7 @@ def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker
     entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
 
     # Lists of jobs read the errors but never the payload, so the entry gets the job's own `max_attempts`, if any.
-    entry |= for_error_entry(delivery.payload)
+    entry |= max_attempts_entry(delivery.payload)
 
     return entry | ErrorDetails.of(delivery).members
 

@@ -38,7 +38,7 @@ from django_pgbus.execution.runnable import Invocation, Runnable, has_middleware
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import context_in
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
-from django_pgbus.postgres.cleanup import depth
+from django_pgbus.postgres.cleanup import atomic_depth
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, installed
@@ -240,7 +240,7 @@ def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None
     # The worker relies on the commits of some jobs, such as transactional ones. Inside a middleware's transaction, their
     # writes could still be rolled back. So count the open atomic() blocks, to notice a middleware that adds one.
     must_commit_itself = runnable.policy.transactional or runnable.needs_autocommit
-    atomic_blocks_before = depth(connections[database()]) if must_commit_itself else None
+    atomic_blocks_before = atomic_depth(connections[database()]) if must_commit_itself else None
 
     invocation.is_entering_middleware = True
     for middleware, context in invocation.layers:
@@ -252,7 +252,7 @@ def _enter(invocation: Invocation, runnable: Runnable, exits: ExitStack) -> None
         manager.__enter__()
         exits.push(partial(_exit_without_suppressing, manager))
 
-        if atomic_blocks_before is not None and depth(connections[database()]) > atomic_blocks_before:
+        if atomic_blocks_before is not None and atomic_depth(connections[database()]) > atomic_blocks_before:
             raise ImproperlyConfigured(
                 f"{type(middleware).__qualname__}.wrap() opened a transaction around the job {job.path}, which must "
                 f"commit its own writes. Do not use atomic() on the database {database()!r} there."

@@ -41,7 +41,7 @@ def _job_after(row: Any, task: FailureTask) -> NewJob:
         options["sensitive"] = ["*"]
     return NewJob(
         task=task.task,
-        payload=document.same_call(row.payload, options),
+        payload=document.on_failure_payload(row.payload, options),
         queue=task.queue,
         priority=task.priority,
         backend=task.backend,

@@ -15,8 +15,7 @@ All members but the body are optional. The order is part of the stored format: a
 without parsing the arguments, and so do the statements that look for a slot or a chain's ids.
 Workers ignore members and options that they do not know.
 
-A *member* is a key of the outermost JSON object, with its value. An argument named `document` is the stored JSON text,
-and `_SLOT`, `_OPTIONS` and the like are the texts with which the members begin.
+A member is a key of the outermost JSON object, with its value. An argument named `document` is the stored JSON text.
 """
 
 from __future__ import annotations
@@ -33,6 +32,7 @@ PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, 
 # W3C Baggage requires support for this size, over all names and values together.
 MAX_HEADER_CHARACTERS: Final = 8192
 
+# The texts with which the members begin.
 _SLOT: Final = '{"slot":"'
 _OPTIONS: Final = '"options":'
 _CHAIN: Final = '"chain":'
@@ -62,7 +62,7 @@ class Document(NamedTuple):
 
     def around(self, body: str) -> str:
         """Return the payload to store. `body` is a JSON object that is not empty."""
-        if not any(self):  # The job has no member besides the body.
+        if not any(self):  # No member but the body is set.
             return body
         headers = storable_headers(self.trace)
         opening = f'{_SLOT}{self.slot}",' if self.slot else "{"  # `_SLOT` includes the brace.
@@ -97,8 +97,7 @@ class JobOptions(NamedTuple):
 
     expires: the seconds from when the job is first due until it expires.
     due_in, due_at: the job's `run_after`, in seconds after the enqueue or in seconds since 1970.
-    sensitive: the parameters to mask because a parent workflow, or the previous task of a chain, passed a secret in
-        them. "*" stands for all parameters.
+    sensitive: the parameters to mask because the job that enqueued this one passed a secret in them. "*" stands for all.
     successor_of: the id of the running job that enqueued this one for later, if both have the same uniqueness key.
     creator: the id of the running job that enqueued this member of a batch, or that created the batch of this callback.
     """
@@ -133,7 +132,7 @@ class JobOptions(NamedTuple):
 NO_OPTIONS: Final = JobOptions()
 
 
-def to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
+def options_to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
     """Return the options to store with a job of `task` that is first due at `due`. Most tasks have none."""
     # `overridden` names the options that using() has changed. A plain Django task lacks it, and `expires` too.
     options = {name: getattr(task, name) for name in getattr(task, "overridden", ())}
@@ -167,7 +166,7 @@ def options_in(document: str | None) -> JobOptions:
     return JobOptions(**options)
 
 
-def for_error_entry(document: str) -> dict[str, int]:
+def max_attempts_entry(document: str) -> dict[str, int]:
     """
     Return the `max_attempts` that `using()` set for this job, as a dict to merge into the record of a failed attempt.
 
@@ -374,7 +373,7 @@ def failure_in(document: str) -> StoredFailure | None:
     return StoredFailure(*(failure[name] for name in StoredFailure._fields))
 
 
-def same_call(document: str, options: Mapping[str, Any]) -> str:
+def on_failure_payload(document: str, options: Mapping[str, Any]) -> str:
     """
     Return the payload of an `on_failure` job: these options, and the arguments, context and trace of the job that failed.
 

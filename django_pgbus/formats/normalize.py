@@ -4,10 +4,8 @@ Convert a value to plain JSON types, or raise an error with the path of the part
 Converting is slow, so `payload.py` does it only when its fast path fails. Error messages name types and paths but never
 values, because they end up in logs.
 
-A *typed value* is one that JSON has no type for, such as a UUID or a date (`TYPED`). It is stored as text, and its
-*kind*, such as "uuid", is recorded in the list `walk.types`. That is None if the caller accepts only plain JSON. An
-`error_verb` joins the path to the problem in an error: "args[0] contains a NUL character", or "args[0] has a key with a
-NUL character".
+A value that JSON has no type for, such as a UUID or a date, is stored as text, and its kind is recorded beside the data
+(see `typed_values.py`).
 """
 
 from __future__ import annotations
@@ -25,7 +23,7 @@ from dataclasses import is_dataclass
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.formats.typed_values import KEYS, TYPED, to_text
+from django_pgbus.formats.typed_values import KEYS, TYPED_CLASSES, to_text
 
 # The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
 # PostgreSQL.
@@ -62,7 +60,7 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
     """
     walk = _Walk(root or name, types)
     try:
-        return _plain(value, walk)
+        return _to_plain(value, walk)
     except _InvalidValue as invalid:
         path = name + _subscripts(walk.path[1:])  # The walk has stopped at the invalid part.
         raise invalid.error(f"{path} {invalid.problem}. {invalid.remedy}", path=path) from None
@@ -92,7 +90,7 @@ def least_size(value: Any, stop_above: int, names: set[Any] | None = None, depth
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
-        if isinstance(value, TYPED):
+        if isinstance(value, TYPED_CLASSES):
             return _least_text_size(value) + _LEAST_TYPE_ENTRY + len(",0") * depth
         if isinstance(value, (str, *_BYTES)) or not isinstance(value, (Mapping, Sequence)):
             return _least_text_size(value)
@@ -145,14 +143,14 @@ class _Walk:
         self.types = types  # gets an entry such as [["args", 0], "uuid"] for each value that is stored as text
 
 
-def _plain(value: Any, walk: _Walk) -> Any:
+def _to_plain(value: Any, walk: _Walk) -> Any:
     """Convert one value recursively. Bytes and typed values, such as UUIDs, need a `walk.types` list."""
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
-        return _string(value, error_verb="contains")
+        return _storable_string(value, error_verb="contains")
     if isinstance(value, int):
-        return _integer(value)
+        return _storable_integer(value)
     if isinstance(value, float):
         if not math.isfinite(value):
             raise _InvalidValue(f"is {float(value)!r}, which is not JSON serializable", "Pass None, or leave it out.")
@@ -164,13 +162,13 @@ def _plain(value: Any, walk: _Walk) -> Any:
         if len(enclosing_ids) >= MAX_DEPTH:
             raise _InvalidValue(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
         enclosing_ids.append(id(value))
-        plain = _dict(value, walk) if isinstance(value, Mapping) else _list(value, walk)
+        plain = _plain_dict(value, walk) if isinstance(value, Mapping) else _plain_list(value, walk)
         enclosing_ids.pop()
         return plain
     if walk.types is not None and isinstance(value, bytes):
-        return _string(_decoded(value, error_verb="is"), error_verb="contains")
-    if walk.types is not None and isinstance(value, TYPED):
-        text, kind = _typed(value)
+        return _storable_string(_decoded(value, error_verb="is"), error_verb="contains")
+    if walk.types is not None and isinstance(value, TYPED_CLASSES):
+        text, kind = _text_and_kind(value)
         walk.types.append([walk.path.copy(), kind])
         return text
     raise _InvalidValue(
@@ -178,29 +176,29 @@ def _plain(value: Any, walk: _Walk) -> Any:
     )
 
 
-def _list(value: Iterable[Any], walk: _Walk) -> list[Any]:
+def _plain_list(value: Iterable[Any], walk: _Walk) -> list[Any]:
     plain = []
     path = walk.path
     for index, part in enumerate(value):
         path.append(index)
-        plain.append(_plain(part, walk))
+        plain.append(_to_plain(part, walk))
         path.pop()
     return plain
 
 
-def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
+def _plain_dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
     """Convert a mapping. JSON keys are strings, so record the type of every other key for the worker to restore."""
     plain: dict[str, Any] = {}
     key_kinds: dict[str, str] = {}
     for key, part in value.items():
-        text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
-        stored_key = _string(text, error_verb="has a key with")
+        text, kind = (key, "str") if isinstance(key, str) else _key_text_and_kind(key, walk)
+        stored_key = _storable_string(text, error_verb="has a key with")
         if stored_key in plain:
             raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
         if kind != "str":
             key_kinds[stored_key] = kind
         walk.path.append(stored_key)
-        plain[stored_key] = _plain(part, walk)
+        plain[stored_key] = _to_plain(part, walk)
         walk.path.pop()
     if key_kinds and walk.types is not None:
         # The entry looks like [["args", 0], "keys", "int"].
@@ -216,16 +214,16 @@ def _compact_kinds(key_kinds: dict[str, str], key_count: int) -> str | dict[str,
     return key_kinds
 
 
-def _key(key: Any, walk: _Walk) -> tuple[str, str]:
+def _key_text_and_kind(key: Any, walk: _Walk) -> tuple[str, str]:
     """Return the stored text and the type name of a dict key that is not a string."""
     if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
         if isinstance(key, bytes):
             return _decoded(key, error_verb="has a key that is"), "str"
-        # `_plain()` rejects NaN, infinity and huge integers, as it does for values.
+        # `_to_plain()` rejects NaN, infinity and huge integers, as it does for values.
         if key is None or isinstance(key, (int, float)):
-            return to_text(_plain(key, walk))
-        if isinstance(key, TYPED):
-            return _typed(key)
+            return to_text(_to_plain(key, walk))
+        if isinstance(key, TYPED_CLASSES):
+            return _text_and_kind(key)
     description = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
     raise _InvalidValue(
         f"has {description} of type {type(key).__name__}, but JSON keys must be strings",
@@ -234,7 +232,7 @@ def _key(key: Any, walk: _Walk) -> tuple[str, str]:
     )
 
 
-def _typed(value: Any) -> tuple[str, str]:
+def _text_and_kind(value: Any) -> tuple[str, str]:
     """Return the stored text and kind of a UUID, date or similar value."""
     # pandas.NaT is a date that differs from itself, as NaN does. It would be stored as the year 1.
     if isinstance(value, datetime.date) and value != value:
@@ -254,8 +252,8 @@ def _decoded(value: bytes, error_verb: str) -> str:
         ) from None
 
 
-def _string(value: str, error_verb: str) -> str:
-    """Return a plain `str` that PostgreSQL can store."""
+def _storable_string(value: str, error_verb: str) -> str:
+    """Return a plain `str` that PostgreSQL can store. An error's `error_verb` is "contains" or "has a key with"."""
     if (nul_index := value.find("\x00")) >= 0:
         raise _InvalidValue(
             f"{error_verb} a NUL character (at {nul_index}), which PostgreSQL cannot store",
@@ -269,7 +267,7 @@ def _string(value: str, error_verb: str) -> str:
     return str.__str__(value)  # str() would call a subclass's own __str__(), which gives an enum member's name.
 
 
-def _integer(value: int) -> int:
+def _storable_integer(value: int) -> int:
     try:
         int.__repr__(value)
     except ValueError:  # The integer exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.

@@ -12,9 +12,8 @@ A value is measured first, because encoding a huge one can use up the memory, an
 fast path then encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` convert the value
 in Python, or find the invalid part.
 
-The *limit* is the setting MAX_PAYLOAD_BYTES. A *round trip* is a value's JSON as bytes, with the value that this decodes
-to. For errors, `name` or `path` says where the value is, as in "kwargs['items']", and `size_error_start` has the first
-words of the message for a value that is too large, such as "The arguments take".
+For errors, `name` or `path` says where the value is, as in "kwargs['items']", and `size_error_start` has the first words
+of the message for a value that is too large, such as "The arguments take".
 """
 
 from __future__ import annotations
@@ -66,13 +65,11 @@ class Payload(NamedTuple):
     text: str
     args: list[Any]
     kwargs: dict[str, Any]
-    names: tuple[str, ...] | None = (
-        None  # the keys of all dicts in the arguments, including `kwargs`, if they are known
-    )
+    names: tuple[str, ...] | None = None  # the keys of `kwargs` and of all dicts in the arguments, if known
 
 
 @contextmanager
-def any_size() -> Iterator[None]:
+def without_size_limit() -> Iterator[None]:
     """Do not apply MAX_PAYLOAD_BYTES to what the block encodes."""
     token = _is_limited.set(False)
     try:
@@ -132,7 +129,7 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any], *, with_names: bool 
 
 def _prepare_slowly(document: dict[str, Any]) -> Payload:
     """Do as `prepare` for {"args": ..., "kwargs": ...}, but convert each value in Python."""
-    types: list[Any] = []  # `to_json_types()` adds an entry such as [["args", 0], "uuid"] for each typed value.
+    types: list[Any] = []
     plain = {name: to_json_types(part, name, types) for name, part in document.items()}
     if types:
         _check_types_size(types, "The arguments take", path="")
@@ -209,7 +206,7 @@ def encode_typed(value: Any, name: str, size_error_start: str, separator: str, r
     if round_trip := _measured_round_trip(value, limit, size_error_start, name):
         raw, _ = round_trip
     else:
-        types: list[Any] = []  # `to_json_types()` adds an entry for each typed value.
+        types: list[Any] = []
         plain = to_json_types(value, name, types, root)
         raw, _ = _round_trip(plain)
         if types:

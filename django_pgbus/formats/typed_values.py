@@ -2,14 +2,12 @@
 Convert between the values that JSON has no type for and their stored form: a text and the name of its kind.
 
 The kinds are "uuid", "decimal", "date", "time", "datetime" and "timedelta", and for dict keys also "str", "int", "float",
-"bool" and "none". ISO 8601 cannot express a fold or the name of a time zone, so the kind of a time or datetime carries
-them, as in "datetime+fold@Europe/Berlin". These names are stored data: add new ones, but never change one.
+"bool" and "none". ISO 8601 cannot express the name of a time zone, or the `fold` that tells apart the two occurrences of
+a local time when the clocks go back. So the kind of a time or datetime carries them, as in "datetime+fold@Europe/Berlin".
+These names are stored data: add new ones, but never change one.
 
 If the reader's time zone database differs from the writer's, a `datetime` still denotes the same instant, but its local time
 may differ. Where a type or time zone is unknown, `TaskResult` gives the value as its stored string.
-
-A *fold* tells apart the two occurrences of a local time when the clocks go back. A document's "types" member lists where
-its strings stand for such values, as in [[["args", 0], "uuid"]].
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ from django.utils.duration import duration_iso_string
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.utils.reprs import short_repr
 
-TYPED: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass of date.
+TYPED_CLASSES: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass of date.
 
 # An unknown time zone is a LookupError, and an invalid Decimal an ArithmeticError.
 PARSE_ERRORS: Final = (ValueError, TypeError, LookupError, ArithmeticError, OSError)

@@ -178,7 +178,7 @@ class Reader(ConnectedLoop):
 
     def connected(self) -> None:
         """Disable sequential scans. One that was planned for a small stream would stay in use as the stream grows."""
-        BY_INDEX.hold()
+        BY_INDEX.apply()
         lock_waits.limit()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:

@@ -4,8 +4,8 @@ The options of `celery worker` that `runworker` translates, ignores or refuses. 
 A second parser reads them from what the command's own parser has left. In one parser, `--max-memory-per-child` would make
 an abbreviation such as `--max-mem` ambiguous.
 
-An option's *spellings* are its names in one string, such as "-q --quiet". `celery_values` is what the second parser has
-read: a translated option under the name that `runworker` reads, and any other under its spellings.
+`celery_values` is what the second parser has read: a translated option under the name that `runworker` reads, and any
+other under its spellings, such as "-q --quiet".
 """
 
 from __future__ import annotations
@@ -100,12 +100,7 @@ class WorkerParser(CommandParser):
         return options, unknown_arguments
 
     def _celery_parser(self) -> CommandParser:
-        """
-        Return the parser of Celery's options. Its result holds only those that were given.
-
-        A translated option is stored under a name that `runworker` reads. Any other is stored under its spellings, such as
-        "-q --quiet".
-        """
+        """Return the parser of Celery's options. Its result holds only those that were given."""
         parser = CommandParser(
             prog=self.prog,
             usage="%(prog)s [options]",

@@ -244,7 +244,7 @@ class ConnectedLoop(Loop):
         """
         if (waited := self.silent_for()) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
             return f"{self.part} has waited {waited:.0f} s for a statement"
-        if (watch := getattr(self._connection, "pgbus_watch", None)) and watch.paused_for > BLOCKED_AFTER_SECONDS:
+        if (watch := getattr(self._connection, "pgbus_pinger", None)) and watch.paused_for > BLOCKED_AFTER_SECONDS:
             return f"{self.part} has waited {watch.paused_for:.0f} s in a transaction for a key function or receiver"
         return super().trouble()
 

@@ -1,9 +1,4 @@
-"""
-Cancel the statement that a database session is running.
-
-A *session* is a psycopg connection. It is *direct* if no pooler lies between it and the server. To *break off* a session
-is to shut down its socket.
-"""
+"""Cancel the statement that a database session, which is a psycopg connection, is running."""
 
 from __future__ import annotations
 
@@ -24,7 +19,7 @@ REQUEST_TIMEOUT_SECONDS: Final = 2.0
 CANCEL_RETRY_SECONDS: Final = 0.2
 MAX_CANCEL_SECONDS: Final = 5.0
 # A pooler accepts and ignores cancel requests while the statement waits for a server connection. After this many
-# requests, the connection is broken off without waiting for `MAX_CANCEL_SECONDS`.
+# requests, the socket is shut down without waiting for `MAX_CANCEL_SECONDS`.
 MAX_POOLER_REQUESTS: Final = 5
 _JOB_SETTINGS: Final = {
     # Check during a statement whether the client is still connected. PostgreSQL on Windows refuses this.
@@ -54,7 +49,7 @@ def is_running(session: Any) -> bool:
 
 
 class Cancellation:
-    """Ends one running statement with cancel requests or, if those have no effect, by breaking off its connection."""
+    """Ends one running statement with cancel requests or, if those have no effect, by shutting down its socket."""
 
     def __init__(self, session: Any) -> None:
         self._session = session
@@ -64,19 +59,18 @@ class Cancellation:
 
     def advance(self) -> bool:
         """
-        Send another cancel request if one is due, or break off the connection if the requests have had no effect.
+        Send another cancel request if one is due, or shut down the socket if the requests have had no effect.
 
-        Return True if the caller should call again while the statement runs, and False once the connection is broken off.
+        Return True if the caller should call again while the statement runs, and False once the socket is shut down.
         Any thread may call this.
         """
         now = time.monotonic()
         if now < self._next_request_at:
             return True
 
-        # A pooler accepts and ignores cancel requests while the statement waits for a server connection.
         is_ignored_by_pooler = self._accepted_requests >= MAX_POOLER_REQUESTS and not is_direct(self._session)
         if now >= self._deadline or is_ignored_by_pooler:
-            _break_off(self._session)
+            _shut_down_socket(self._session)
             return False
 
         with contextlib.suppress(psycopg.Error):
@@ -86,7 +80,7 @@ class Cancellation:
         return True
 
 
-def _break_off(session: Any) -> None:
+def _shut_down_socket(session: Any) -> None:
     """
     Shut down the session's socket, so that the thread that waits for it gets an OperationalError.
 
@@ -121,8 +115,7 @@ def abort_on_disconnect(session: Any) -> None:
 
     vars(session)["pgbus_direct"] = False  # If the statement fails, it is not tried again.
     with contextlib.suppress(psycopg.DatabaseError):
-        # Behind a pooler, this applies nothing and returns False. Settings that the project has configured stay as they
-        # are, except `idle_session_timeout`, which would fail a job that pauses before a query.
+        # Behind a pooler, this applies nothing and returns False.
         vars(session)["pgbus_direct"] = optional_settings.apply(
             session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
         )

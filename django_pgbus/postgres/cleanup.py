@@ -1,7 +1,7 @@
 """
 Clean up connections that user code leaves open or broken, and keep its failed queries from aborting a transaction.
 
-A *connection* is Django's wrapper, and a *session* is the psycopg connection inside it.
+`connection` is Django's wrapper, and `session` is the psycopg connection inside it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
-from django_pgbus.postgres.session_state import discard, driver_options, mark_changed, state_of
+from django_pgbus.postgres.session_state import driver_options, mark_changed, reset_session, state_of
 from django_pgbus.postgres.sql_text import SAVEPOINT_COMMANDS, command_of
 
 
@@ -49,10 +49,9 @@ def is_changed(connection: Any) -> bool:
 
 def close(connection: Any) -> None:
     """Close a connection that no thread is using, whatever state it is in and whichever thread opened it."""
-    # The server releases a closed session's advisory locks only after a delay, so the next job could find them still
-    # held. `discard()` releases them now.
+    # Otherwise the next job could find the session's advisory locks still held.
     if is_changed(connection):
-        discard(connection.connection)
+        reset_session(connection.connection)
     with contextlib.suppress(Exception), shared(connection):
         connection.close()
 
@@ -74,7 +73,7 @@ def abandon(connection: Any) -> None:
         del connections[connection.alias]
 
 
-def depth(connection: Any) -> int:
+def atomic_depth(connection: Any) -> int:
     """Return the number of open `atomic()` blocks."""
     return len(connection.savepoint_ids) + int(connection.in_atomic_block)
 
@@ -87,7 +86,7 @@ def restore_connections(alias: str) -> Iterator[None]:
     Outside a transaction, close the connections that the block left broken or in a transaction. Inside a transaction,
     roll back any `atomic()` blocks that it left open and raise RuntimeError.
     """
-    depth_before = depth(connections[alias])
+    depth_before = atomic_depth(connections[alias])
     try:
         yield
     except BaseException:
@@ -109,8 +108,8 @@ def _restore(alias: str, depth_before: int) -> bool:
         return False
 
     connection = connections[alias]
-    has_open_blocks = depth(connection) > depth_before
-    while depth(connection) > depth_before:
+    has_open_blocks = atomic_depth(connection) > depth_before
+    while atomic_depth(connection) > depth_before:
         # `Atomic` keeps its state on the connection, so a new instance can end the innermost block, as an error would.
         with contextlib.suppress(Exception):
             transaction.atomic(using=alias).__exit__(RuntimeError, RuntimeError(), None)

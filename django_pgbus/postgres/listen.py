@@ -5,7 +5,7 @@ After a connection loss, the caller reconnects and polls once for the work that 
 notifications arrive. Behind a transaction pooler LISTEN is never sent, because the server session is shared with other
 clients. The worker then only polls.
 
-A notification is a JSON list. A *session* is the psycopg connection inside a Django connection.
+A notification is a JSON list.
 """
 
 from __future__ import annotations
@@ -150,14 +150,14 @@ class Listener:
         # server has gone.
         if session.pgconn.ssl_in_use:  # TLS can hold received data that poll() does not report.
             session.pgconn.consume_input()
-        if messages := self._arrived(session):
+        if messages := self._take_received(session):
             return messages
         descriptors = [session.fileno()] if interrupt is None else [session.fileno(), interrupt]
         if _wait_until_readable(descriptors, max(0.0, seconds)):
             session.pgconn.consume_input()
-        return self._arrived(session)
+        return self._take_received(session)
 
-    def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
+    def _take_received(self, session: psycopg.Connection[Any]) -> list[Any]:
         """Return the notifications that have been received since the last call, without waiting."""
         texts = self._buffered
         self._buffered = []

@@ -4,9 +4,6 @@ Limit for how long a thread that serves all consumer groups or live clients of a
 A rewind, for example, locks a group's rows until its caller commits, and would hold up all other groups. So the thread
 gives up after `LIMIT`, and repeats its statement later. Nothing would repeat the statements of a signal's receiver, so
 these run with the `lock_timeout` that the project has configured.
-
-`LOCK_WAITS.hold()` sets `lock_timeout` for all later statements of the thread's connection. pgbus's signals call their
-receivers inside the context manager `signals.this_thread.around_receivers`.
 """
 
 from __future__ import annotations
@@ -30,12 +27,12 @@ LIMIT: Final = "100ms"
 def limit() -> None:
     """Apply the limit to this thread's dedicated connection, except while the receivers of a signal run."""
     project_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
-    LOCK_WAITS.hold(lock_timeout=LIMIT)
-    signals.this_thread.around_receivers = partial(_lifted, connections[database()], project_limit)
+    LOCK_WAITS.apply(lock_timeout=LIMIT)
+    signals.this_thread.around_receivers = partial(_using_project_timeout, connections[database()], project_limit)
 
 
 @contextlib.contextmanager
-def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[None]:
+def _using_project_timeout(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[None]:
     """
     Use the project's `lock_timeout` in the block, and `LIMIT` again after it.
 
@@ -47,7 +44,7 @@ def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[Non
         nonlocal is_lifted
         if not is_lifted:
             is_lifted = True
-            LOCK_WAITS.hold(lock_timeout=project_limit)
+            LOCK_WAITS.apply(lock_timeout=project_limit)
         return execute(*arguments)
 
     # Behind a pooler, another wrapper sends the settings with each statement. `lift` must change them before it does.
@@ -57,8 +54,8 @@ def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[Non
     try:
         yield
     finally:
-        signals.this_thread.around_receivers = partial(_lifted, connection, project_limit)
+        signals.this_thread.around_receivers = partial(_using_project_timeout, connection, project_limit)
         connection.execute_wrappers.remove(lift)
         if is_lifted:
             with contextlib.suppress(Exception):  # If this fails, the rollback or reconnect brings back `LIMIT`.
-                LOCK_WAITS.hold(lock_timeout=LIMIT)
+                LOCK_WAITS.apply(lock_timeout=LIMIT)

@@ -10,7 +10,6 @@ or on why it has its place.
 
 from typing import Final
 
-# An entry's text names who locks that table's rows, or says why it has its place. Only the order of the keys is the rule.
 LOCK_ORDER: Final = {
     "celery_held": "`migrate` takes the messages that data migrations have sent, and then enqueues their jobs.",
     "limit_overrides": "Only a transaction that sets an override locks it. Workers read these rows without locks.",

@@ -1,8 +1,4 @@
-"""
-Apply session settings that a server may refuse, and that must not reach the other clients of a pooler.
-
-A *session* is a psycopg connection. It is *direct* if no pooler lies between it and the server.
-"""
+"""Apply session settings that a server may refuse, and that must not reach the other clients of a pooler."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ class LocalSettingsWrapper:
         connection.connection.cursor_factory = Cursor
         connection.execute_wrappers.append(self)
 
-    def take(self, settings: dict[str, str]) -> None:
+    def add_settings(self, settings: dict[str, str]) -> None:
         """Add session settings to those that are sent as SET LOCAL commands before each statement."""
         self._settings |= {
             TRANSACTION_EQUIVALENTS.get(name, name): value

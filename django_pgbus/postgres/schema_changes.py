@@ -6,8 +6,8 @@ releases all its locks, reports the sessions that are in its way, and tries agai
 
 The SQL here runs on the connection that is being migrated, which need not be the pgbus alias.
 
-A *blocker* is a transaction that is in the way of the change. Timeouts that the project has set for the role or database
-are turned off ("0") during a change, because they are meant for the application.
+Timeouts that the project has set for the role or database are turned off ("0") during a change, because they are meant
+for the application.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ PAUSE_SECONDS: Final = 2.0
 REPORT_SECONDS: Final = 15.0
 MAX_WAIT_SECONDS: Final = 600.0
 
-# The timeouts of the role or database are meant for the application. `transaction_timeout` exists from PostgreSQL 17.
+# `transaction_timeout` exists from PostgreSQL 17.
 TIMEOUTS: Final = """
     SELECT name, setting FROM pg_settings WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')
 """
@@ -107,17 +107,14 @@ def run_with_retries(
     index_lock_milliseconds = WEAK_LOCK_MILLISECONDS
     vacuumed_tables: set[str] = set()
     while True:
-        locked_names: list[str] = []  # `_tracking_names()` fills in the tables and indexes of a statement that fails.
+        locked_names: list[str] = []
         try:
             with ExitStack() as stack:
-                stack.enter_context(_tracking_names(connection, locked_names))
-                # Limit the wait for locks. A concurrent build has no transaction, and so needs a timeout for the whole
-                # session. Behind a pooler that would reach other clients, so look for old transactions before building
-                # instead.
+                stack.enter_context(_recording_names_on_error(connection, locked_names))
                 if not concurrently:
                     stack.enter_context(_short_transaction(connection, vacuumed_tables))
                 elif _is_pooled(connection):
-                    stack.enter_context(_checking_first(connection, index_lock_milliseconds))
+                    stack.enter_context(_raising_if_blocked(connection, index_lock_milliseconds))
                 else:
                     stack.enter_context(_session_timeouts(connection, index_lock_milliseconds))
                 return change()
@@ -206,7 +203,7 @@ def _is_pooled(connection: Any) -> bool:
 
 
 @contextmanager
-def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
+def _raising_if_blocked(connection: Any, lock_milliseconds: int) -> Iterator[None]:
     """
     Stand in for `lock_timeout` behind a pooler, where a session setting would reach other clients.
 
@@ -246,7 +243,7 @@ def _session_timeouts(connection: Any, lock_milliseconds: int) -> Iterator[None]
 
 
 @contextmanager
-def _tracking_names(connection: Any, names: list[str]) -> Iterator[None]:
+def _recording_names_on_error(connection: Any, names: list[str]) -> Iterator[None]:
     """Store the pgbus tables and indexes of a failing statement in `names`, since a lock timeout does not name its table."""
 
     def track(execute: Any, sql: str, *arguments: Any) -> Any:

@@ -3,9 +3,6 @@ Track whether jobs have changed a database session, by reading the statements th
 
 A changed session (after SET, for example) is closed, so that it cannot affect the next job. Asking the server about
 changes would cost every job a round trip, whereas wrongly assuming a change costs only one reconnect.
-
-A *session* is the psycopg connection inside a Django connection. A *scope* stands for one run of a job, and is closed
-when that run ends.
 """
 
 from __future__ import annotations
@@ -86,8 +83,7 @@ class SessionState:
 
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
-        # django-tenants sends `SET search_path` before its queries. That needs no new session, because the cleanup after
-        # the job selects the public schema again if the path has changed.
+        # The cleanup after the job selects the public schema again, so the search path needs no new session.
         if self.has_tenants and command_of(sql) == "SET":
             code = without_comments(sql)
             if _ONLY_SEARCH_PATH.fullmatch(code):
@@ -148,7 +144,7 @@ def keep_out_of_pool(session: Any) -> None:
         session.pgconn.finish()  # close() may return the session to its pool.
 
 
-def discard(session: Any) -> None:
+def reset_session(session: Any) -> None:
     """
     Reset the session to release its locks now. Closing the connection would release them only after a delay.
 
@@ -165,7 +161,9 @@ def changes_session(sql: str) -> bool:
     """Return whether a statement may change session state that outlasts the transaction."""
     if _is_plain_orm_statement(sql):  # Nearly all are, and this check is much faster.
         return False
-    return _cached(sql) if len(sql) <= MAX_CACHED_CHARACTERS else _changes_session(sql)
+    if len(sql) <= MAX_CACHED_CHARACTERS:
+        return _cached_changes_session(sql)
+    return _changes_session(sql)
 
 
 def _is_plain_orm_statement(sql: str) -> bool:
@@ -178,10 +176,9 @@ def _is_plain_orm_statement(sql: str) -> bool:
 
 def _changes_session(sql: str) -> bool:
     """
-    Look for a command with a lasting effect (such as SET or LISTEN), a `set_config()` that is not local, or a lone call.
+    Look for a command with a lasting effect, such as SET or LISTEN, or for a `set_config()` that is not local.
 
-    A lone call is a SELECT that only calls a function, such as `SELECT set_tenant(7)`. It counts as a change unless the
-    function is known to be harmless.
+    A SELECT that only calls a function also counts as a change, unless the function is known to be harmless.
     """
     code = LITERAL_OR_COMMENT.sub(_blank_unless_name, sql)
     if _OUTLASTS_TRANSACTION.search(code):
@@ -195,7 +192,7 @@ def _changes_session(sql: str) -> bool:
     return any(not _HARMLESS_FUNCTION.fullmatch(name) for name in function_names)
 
 
-_cached: Final = lru_cache(maxsize=512)(_changes_session)
+_cached_changes_session: Final = lru_cache(maxsize=512)(_changes_session)
 
 
 def _blank_unless_name(match: re.Match[str]) -> str:

@@ -15,8 +15,8 @@ SET_LOCK_TIMEOUT = Statement(
 
 # Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one.
 # Also turn JIT off. If one consumer group has a large backlog, the planner expects as many rows for every group, and
-# compiles a query for longer than it takes to run. `before` and `jit` are the previous values, for `RESTORE_TIME`.
-LIMIT_TIME = Statement(
+# compiles a query for longer than it takes to run. `before` and `jit` are the previous values.
+LIMIT_STATEMENT_TIME = Statement(
     sql="""
     SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
            set_config('statement_timeout',
@@ -27,7 +27,7 @@ LIMIT_TIME = Statement(
     """
 )
 
-RESTORE_TIME = Statement(
+RESTORE_STATEMENT_TIME = Statement(
     sql="SELECT set_config('statement_timeout', %(before)s::text, true) AS now, set_config('jit', %(jit)s::text, true)"
 )
 

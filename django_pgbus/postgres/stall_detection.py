@@ -2,8 +2,8 @@
 Detect connections that stay open but never respond, as when a proxy has lost its server.
 
 TCP keepalives miss this case because the proxy acknowledges them. A plain timeout would also abort statements that are
-slow or waiting for a lock. So after `stall_seconds` without a response, the waiting thread opens a second connection
-and checks whether the server is running the statement:
+slow or waiting for a lock. So after `stall_seconds` without a response, the waiting thread opens a second connection,
+the probe, and checks whether the server is running the statement:
 
 - If it is, the thread keeps waiting and checks again later.
 - If it is not, the connection is closed and the statement raises OperationalError, as for any lost connection. The
@@ -12,8 +12,6 @@ and checks whether the server is running the statement:
 
 Waiting time is summed over psycopg's polls of the socket, so time during which this process was suspended does not
 count.
-
-The second connection is the *probe*. A *session* is a psycopg connection, or the server process behind it.
 """
 
 from __future__ import annotations
@@ -111,18 +109,17 @@ class StallDetector:
             awaited_event = next(gen)
             while True:
                 ready_event = yield awaited_event
-                # Any data from the server ends the silence. Otherwise take one step in `_silence()`, which counts the
-                # time, asks the server when that is due, and raises `NoAnswer` if the connection is dead.
+                # Any data from the server ends the silence.
                 if ready_event:
                     silence = None
                 else:
-                    silence = silence or self._silence()
+                    silence = silence or self._raise_if_silence_means_dead()
                     next(silence)
                 awaited_event = gen.send(ready_event)
         except StopIteration as end:
             return end.value
 
-    def _silence(self) -> Generator[None]:
+    def _raise_if_silence_means_dead(self) -> Generator[None]:
         """Yield each time a poll of the socket times out, and raise `NoAnswer` once the connection is found to be dead."""
         self.silent_for = 0.0
         failed_checks = 0

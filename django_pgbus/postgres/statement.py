@@ -1,8 +1,4 @@
-"""
-The `Statement` class, which holds and runs one SQL statement.
-
-A *dedicated* connection belongs to one of a worker's background threads. Tasks never use it (see `own_connection.py`).
-"""
+"""The `Statement` class, which holds and runs one SQL statement."""
 
 from __future__ import annotations
 
@@ -70,7 +66,7 @@ class Statement:
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
         """Run the statement, and return what `read` takes from its cursor."""
         connection = connections[database()]
-        # Only a dedicated connection has cached cursors, and they are useless once it has reconnected.
+        # Only a worker's dedicated connections have cached cursors, which are useless after a reconnect.
         cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
         if cursors is not None and cursors.session is connection.connection:
             return cursors.run(self.sent, params or None, read)
@@ -88,11 +84,12 @@ def execute(cursor: Any, sql: str, params: dict[str, Any] | None = None) -> None
     """
     Execute SQL of pgbus on a Django cursor.
 
-    On a dedicated connection, this skips the cursor's `execute()`, where Sentry would start a trace for every poll and
-    heartbeat. The connection's execute wrappers still apply, in Django's order.
+    On the dedicated connection of a worker's background thread, this skips the cursor's `execute()`, where Sentry would
+    start a trace for every poll and heartbeat. The connection's execute wrappers still apply, in Django's order.
     """
     connection = cursor.db
-    if not hasattr(connection, "pgbus_stall_detector"):  # Only a dedicated connection has one.
+    is_dedicated = hasattr(connection, "pgbus_stall_detector")
+    if not is_dedicated:
         cursor.execute(sql, params)
         return
     send: Callable[..., Any] = partial(_send_to_driver, cursor)
@@ -204,7 +201,6 @@ class CursorCache:
 
         The project's receivers use this connection too, so other cursors keep the binding that the project has chosen.
         """
-        # psycopg would parse the placeholders of a long statement again each time, which `_LongStatementCursor` avoids.
         factory = ServerBindingCursor if len(text) <= MAX_CACHED_CHARACTERS else _LongStatementCursor
         project_factory = self.session.cursor_factory
         self.session.cursor_factory = factory

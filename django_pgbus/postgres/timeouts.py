@@ -1,9 +1,4 @@
-"""
-Limit how long a statement waits for locks, or runs.
-
-A *transition* is a function that updates some items, such as jobs, in one transaction. It gets the items and the
-`lock_timeout` that it must set, or None to leave that unchanged.
-"""
+"""Limit how long a statement waits for locks, or runs."""
 
 from __future__ import annotations
 
@@ -22,6 +17,8 @@ from django_pgbus.postgres.retrying import is_lock_timeout, retrying
 
 Item = TypeVar("Item")
 T = TypeVar("T")
+# Updates some items, such as jobs, in one transaction. It gets the items and the `lock_timeout` that it must set, or
+# None to leave that unchanged.
 Transition = Callable[[Sequence[Item], str | None], T]
 
 BATCH_LOCK_TIMEOUT = "100ms"
@@ -55,7 +52,6 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
 
     def try_once() -> T | None:
         try:
-            # `idle_timeout()` makes the server end the transaction if this worker freezes in it.
             with transaction.atomic(using=database()), idle_timeout():
                 return transition(items, applied_timeout)
         except OperationalError as error:
@@ -74,13 +70,12 @@ CANCELED: Final = "57014"  # A timeout has this SQLSTATE too.
 @contextmanager
 def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
     """
-    Limit each statement in the block to `milliseconds`.
+    Limit each statement in the block to `milliseconds`, and turn JIT off.
 
     Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
     timeout. `restore=False` saves a statement if the transaction ends with the block.
     """
-    # This also turns JIT off, and returns the previous values of both settings.
-    previous = sql.LIMIT_TIME.row(most=milliseconds)
+    previous = sql.LIMIT_STATEMENT_TIME.row(most=milliseconds)
     yield
     if restore:
-        sql.RESTORE_TIME.row(before=previous.before, jit=previous.jit)
+        sql.RESTORE_STATEMENT_TIME.row(before=previous.before, jit=previous.jit)

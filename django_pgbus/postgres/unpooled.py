@@ -1,8 +1,7 @@
 """
 Create a Django connection that logs in like the project's pooled connections, but stays outside their pool.
 
-There are two kinds of pool: Django's own, which is `OPTIONS["pool"]`, and that of a backend from
-django-db-connection-pool, which `_has_own_pool()` recognises.
+The pool may be Django's own, which is `OPTIONS["pool"]`, or that of a backend from django-db-connection-pool.
 """
 
 from __future__ import annotations

@@ -132,7 +132,7 @@ def storable(text: str) -> str:
     return text.encode(codec, "backslashreplace").decode(codec)
 
 
-def first_missing(text: str) -> str | None:
+def first_unstorable(text: str) -> str | None:
     """Return the first character of `text` that the database's encoding is known not to support, or None."""
     try:
         text.encode(CODECS.get(server_encoding(), "utf-8"))

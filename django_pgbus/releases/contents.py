@@ -3,9 +3,6 @@ Build the declarations of the stored releases from the differences between them.
 
 Renames and the wait for missing code also depend on releases that are long gone. But a deploy changes few declarations,
 so a process reads only those, and the releases share the objects for all others. Nothing may modify these objects.
-
-A *declaration* is something that a release's code defines, such as a task or a handler, and its *kind* says which of
-these it is. A *fingerprint* is the hash that identifies a release.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """
 Find the name that a task or schedule had before its first rename, in any process.
 
-If task `a` was renamed to `b` and then to `c`, the *first name* of `c` is "a". Default keys and schedules are stored under
-it, so that they survive a rename. A `Kind` is one sort of thing that code declares, such as tasks.
+If task `a` was renamed to `b` and then to `c`, the first name of `c` is "a". Default keys and schedules are stored under
+it, so that they survive a rename.
 
 Each release carries the first names forward, so they never change while a process runs. A process therefore reads the
 releases only once.

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-Terms = Mapping[str, Any]
+Terms = Mapping[str, Any]  # the options of a declaration, such as a task's limit
 
 
 class Declaration(NamedTuple):

@@ -1,8 +1,8 @@
 """
 Find the handlers, consumer groups and schedules that seem to have been renamed, and would repeat work under the new name.
 
-A *lookalike* is a new declaration that resembles one which this code has lost. The two are never merged, because merging
-two that only look alike would lose the work of one. Instead, the new one is *held back* until the code says which it is:
+A lookalike is a new declaration that resembles one which this code has lost. The two are never merged, because merging
+two that only look alike would lose the work of one. Instead, the new one is held back until the code says which it is:
 the release lists it under `KIND` instead of declaring it, so nothing subscribes, creates or fires it.
 
 A name that any stored release declares is not new. A rollback or an old container therefore has no lookalikes.
@@ -82,14 +82,14 @@ def _lost(kind: Kind, active: Declared, declared: Declared, view: View) -> dict[
     def first_name(name: str) -> str:
         return view.identity(kind.name, name).traced_first_name
 
-    settled = {first_name(name) for name in active if _is_listed_as_not_renamed(name)}
+    accounted_for = {first_name(name) for name in active if _is_listed_as_not_renamed(name)}
     for name, declaration in declared.items():
-        settled.update(map(first_name, (name, declaration.first_name, *declaration.aliases)))
+        accounted_for.update(map(first_name, (name, declaration.first_name, *declaration.aliases)))
 
     lost = {}
     for name, declaration in sorted(active.items()):
-        if first_name(name) not in settled:
-            settled.add(first_name(name))  # One of its names is enough.
+        if first_name(name) not in accounted_for:
+            accounted_for.add(first_name(name))  # One of its names is enough.
             lost[name] = declaration
     return lost
 

@@ -1,12 +1,8 @@
 """
 Find out what this process's code declares, and store that as a release.
 
-The release also records renames. If a stored release declares `a`, and this code has `a = b`, then `a` is an *alias* of
-`b`. It is also the *first name* of `b`, unless `a` had an earlier one. Keys and idempotency claims use the first name.
-
-A `Kind` is one sort of thing that code declares, such as tasks. `kind.declared()` returns those that this process has
-imported, and `kind.resolve()` returns the name that an old name leads to in this code, or None. A `View` has the stored
-releases. A *fingerprint* is the hash that identifies a release, and a declaration's *terms* are its options.
+The release also records renames. If a stored release declares `a`, and this code has `a = b`, then `a` is an alias of
+`b`. It is also the first name of `b`, unless `a` had an earlier one. Keys and idempotency claims use the first name.
 """
 
 from __future__ import annotations
@@ -26,7 +22,7 @@ from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.releases.renames import Declared
 
 # Both `migrate` and workers import these modules of each app, whatever else they import.
-DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
+DISCOVERED_MODULES: Final = ("streams", "handlers", "tasks", "schedules")
 FINGERPRINT_LENGTH: Final = 32
 
 
@@ -43,7 +39,7 @@ class _Worker:
     stored_row: _Row | None = None
 
 
-class _Found:
+class _LastDescribed:
     lookalikes: Sequence[Lookalike] = ()  # those of the code that this process has described last
 
 
@@ -57,7 +53,7 @@ def store_for_worker(kinds: Iterable[Kind]) -> None:
     row = _Worker.stored_row or _describe(kinds)
     first_seen_at = sql.STORE.row(**row._asdict(), migrates=False).first_seen_at
     _Worker.stored_row = row
-    known.note_own(from_microseconds(first_seen_at))
+    known.set_own_first_seen_at(from_microseconds(first_seen_at))
 
 
 def store_for_migrate(kinds: Iterable[Kind]) -> None:
@@ -69,14 +65,16 @@ def store_for_migrate(kinds: Iterable[Kind]) -> None:
 
 def is_held_back(kind: Kind, name: str) -> bool:
     """Return whether the release that this process has stored leaves out a declaration, as a likely rename."""
-    return any(found.is_held_back and (found.kind, found.new) == (kind.name, name) for found in _Found.lookalikes)
+    return any(
+        found.is_held_back and (found.kind, found.new) == (kind.name, name) for found in _LastDescribed.lookalikes
+    )
 
 
 def rename_warnings() -> list[str]:
     """Return a text about each likely rename in the release that this process has stored."""
     return [
         f"Skipped {found.new}. {found.explain()}" if found.is_held_back else found.explain()
-        for found in _Found.lookalikes
+        for found in _LastDescribed.lookalikes
     ]
 
 
@@ -88,8 +86,8 @@ def find_lookalikes(kinds: Iterable[Kind], view: known.View) -> list[Lookalike]:
 def forget() -> None:
     """Make this process one that has stored no release."""
     _Worker.stored_row = None
-    _Found.lookalikes = ()
-    known.note_own(None)
+    _LastDescribed.lookalikes = ()
+    known.set_own_first_seen_at(None)
 
 
 def _describe(kinds: Iterable[Kind]) -> _Row:
@@ -101,7 +99,7 @@ def _describe(kinds: Iterable[Kind]) -> _Row:
         by_kind[kind.name] = declarations(kind, view)
         found += lookalikes.find(kind, by_kind[kind.name], view)
     lookalikes.hold_back(found, by_kind)
-    _Found.lookalikes = found
+    _LastDescribed.lookalikes = found
     return _Row(
         fingerprint=_hash([app_names, by_kind]),
         core=_core_hash(app_names, by_kind),
@@ -112,7 +110,7 @@ def _describe(kinds: Iterable[Kind]) -> _Row:
 
 def _core_hash(app_names: Sequence[str], by_kind: Mapping[str, Declared]) -> str:
     """Hash only the terms from the discovered modules, so that `migrate` and the workers of the same code agree."""
-    discovered_modules = [f"{app}.{module}" for app in app_names for module in DISCOVERED]
+    discovered_modules = [f"{app}.{module}" for app in app_names for module in DISCOVERED_MODULES]
     terms_by_kind: dict[str, dict[str, Terms]] = {}
     for kind, declared in by_kind.items():
         terms_by_kind[kind] = {
@@ -154,12 +152,12 @@ def _find_aliases(kind: Kind, view: known.View) -> dict[str, list[str]]:
 
     aliases_by_name: dict[str, list[str]] = {}
     for old_name in sorted(stored.keys() - own_names):
-        # `resolve()` may import the old name's module. If that belongs to an app that this project does not install
-        # (`_is_foreign()`), it is probably another service's, and importing it would declare that service's tasks here.
-        # Take that risk only if the app seems to have been renamed: a release has recorded the old name as an alias, or
-        # this code has a new function of the same name.
+        # `resolve()` may import the old name's module. If that belongs to an app that this project does not install, it
+        # is probably another service's, and importing it would declare that service's tasks here. Take that risk only if
+        # the app seems to have been renamed: a release has recorded the old name as an alias, or this code has a new
+        # function of the same name.
         may_be_renamed = old_name in recorded_aliases or _function_name(old_name) in new_functions
-        if _is_foreign(stored[old_name], view) and not may_be_renamed:
+        if _is_in_uninstalled_app(stored[old_name], view) and not may_be_renamed:
             continue
         new_name = kind.resolve(old_name, stored[old_name])
         if new_name is not None and new_name != old_name:
@@ -180,14 +178,14 @@ def _recorded_aliases(names: Iterable[str], stored: Mapping[str, Declaration | N
     return aliases
 
 
-def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
+def _is_in_uninstalled_app(declaration: Declaration | None, view: known.View) -> bool:
     """Return whether a declaration is in a module that is not imported, of an app that only other releases install."""
     if declaration is None or declaration.module in sys.modules:
         return False
     installed_apps = (config.name for config in apps.get_app_configs())
     if known.is_in_apps(declaration.module, installed_apps):
         return False
-    return any(release.covers(declaration.module) for release in view.releases)
+    return any(release.has_app_of(declaration.module) for release in view.releases)
 
 
 def _first_name(kind: Kind, view: known.View, name: str, aliases: Sequence[str]) -> str:

@@ -4,7 +4,7 @@ Work out which names belong to the same declaration. Other code looks them up wi
 When a deploy renames `a` to `b` and keeps `a = b` in the code, its release declares `b` with the first name `a` and the
 alias `a`. Later releases pass on the first name, and list the alias for as long as their code has it.
 
-A *declaration* is something that the code defines, such as a task. Its `first_name` is "" if it was never renamed.
+A declaration's `first_name` is "" if it was never renamed.
 """
 
 from __future__ import annotations

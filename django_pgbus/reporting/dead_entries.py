@@ -17,7 +17,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.jobs.stats import MAX_JOB_ID
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.reporting import dead_entries_sql
 from django_pgbus.reporting.errors import JOB_STATES, GroupState
 from django_pgbus.reporting.filters import JobFilter
@@ -100,7 +100,7 @@ def _excludes_all_entries(filter: JobFilter, stream: str) -> bool:
     if filter.error_group and not is_group_id(filter.error_group):  # It may name a group of jobs.
         return True
     # No stored name has a character that the database's encoding lacks.
-    return first_missing(stream + filter.task + filter.exception) is not None
+    return first_unstorable(stream + filter.task + filter.exception) is not None
 
 
 def _group_id(row: Any) -> str:

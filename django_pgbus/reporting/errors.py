@@ -25,7 +25,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal
 
 from django_pgbus.jobs.stats import MAX_JOB_ID
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.reporting import errors_sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.masking import Codes, Contents, exception_class
@@ -290,7 +290,7 @@ def _scan_tables(filter: JobFilter, cursor: str, seconds: float) -> list[TableSc
     deadline = time.monotonic() + seconds
     states = _selected_states(filter)
     scans = [scan for scan in _scans_at(cursor) if scan.state in states]
-    if first_missing(filter.task + filter.queue + filter.exception) is not None:
+    if first_unstorable(filter.task + filter.queue + filter.exception) is not None:
         return []  # No row contains a character that the database's encoding lacks, and sending one is an error.
 
     # The first round ignores the deadline, and measures each table's speed. Later ones share the remaining time equally.

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from django_pgbus import features
 from django_pgbus.postgres.keys import key_problem
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.tasks.results import parsed_id
 
 MAX_JOBS_PER_ID: Final = 100
@@ -145,4 +145,4 @@ def _is_external(id: object) -> bool:
 
 def _is_storable(id: str) -> bool:
     """Return whether PostgreSQL, with the database's encoding, accepts the id as a parameter."""
-    return not key_problem(id) and not first_missing(id)
+    return not key_problem(id) and not first_unstorable(id)

@@ -23,7 +23,7 @@ from django_pgbus.jobs.stats import KeyUsers, ListedJob
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.timeouts import CANCELED
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import key_masking, keys, search
@@ -79,7 +79,7 @@ def ordered_ids(
 
     For the dead letters of one queue, `state` is "dead" and `filter_names` is {"queue"}.
     """
-    if first_missing(filter.queue + filter.reason + filter.waits_for) is not None:
+    if first_unstorable(filter.queue + filter.reason + filter.waits_for) is not None:
         return None  # The database's encoding lacks one of these characters, and sending it would be an error.
 
     names = sorted(filter_names)
@@ -138,7 +138,7 @@ def parked_key(text: str) -> str | None:
     key = secret_keys.resolve(text)
     if key != text:  # An encrypted reference is no guess.
         return key
-    if first_missing(key) is not None:  # No stored key has a character that the database's encoding lacks.
+    if first_unstorable(key) is not None:  # No stored key has a character that the database's encoding lacks.
         return None
     parked = _rows_of("BlockedExecution").filter(waits_for__in=constraints.waits(), key=key)
     # Only the arguments of its jobs tell whether the key contains a secret.

@@ -33,7 +33,7 @@ from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, PLACES, STATES
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import errors, external, scan_sql
 from django_pgbus.reporting.filters import JobFilter
@@ -361,7 +361,7 @@ def _has_unstorable_character(filter: JobFilter) -> bool:
         filter.waits_for,
         filter.key,
     )
-    return first_missing("".join(exact_texts)) is not None
+    return first_unstorable("".join(exact_texts)) is not None
 
 
 class _Indexes:

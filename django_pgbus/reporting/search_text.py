@@ -23,7 +23,7 @@ from uuid import UUID
 from django_pgbus.formats.document import external_id_in
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
-from django_pgbus.postgres.values import first_missing
+from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.reporting.job.steps import step_secrets
 from django_pgbus.reporting.masking import (
     ELLIPSIS,
@@ -350,7 +350,7 @@ def _sql_pattern_of_character(character: str) -> str:
     if character.isascii():
         return f"[{character.lower()}{character.upper()}]" if character.isalnum() else f"\\{character}"
     # A character that the database's encoding lacks cannot be sent, so anything may stand in its place.
-    storable_cases = [case for case in _cases(character) if first_missing(case) is None]
+    storable_cases = [case for case in _cases(character) if first_unstorable(case) is None]
     return f"(?:{'|'.join(storable_cases)})" if storable_cases else ".*"
 
 

@@ -97,7 +97,7 @@ class Scheduler(ConnectedLoop):
     def connected(self) -> None:
         """Make the query planner prefer indexes, and have the @recurring schedules stored before the next enqueue."""
         # With stale statistics, the planner would otherwise read and sort all due schedules for each batch.
-        IN_INDEX_ORDER.hold()
+        IN_INDEX_ORDER.apply()
         # After a reconnect, wait one lease period before overwriting schedules that were written by newer code. The
         # workers that run the newer code may still be reconnecting.
         if self._has_connected:

@@ -222,7 +222,7 @@ def import_groups() -> None:
 
     `consumer_of()` imports only the handler's module, and would miss a group that is declared in another one.
     """
-    autodiscover(own.DISCOVERED, send_signal=False)
+    autodiscover(own.DISCOVERED_MODULES, send_signal=False)
 
 
 def is_declared(stream: str, group: str, handler: str) -> bool:

@@ -14,7 +14,7 @@ from inspect import Parameter
 from typing import Any, Final
 
 from django_pgbus.compat import AnyTask, InvalidTask, Task
-from django_pgbus.formats.document import to_store
+from django_pgbus.formats.document import options_to_store
 from django_pgbus.jobs.constraints import Constraints, FailureTask
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks.calls import call_error
@@ -117,7 +117,7 @@ def described(task: AnyTask | None) -> FailureTask | None:
     if task is None or failure_task is None:
         return None
     # These are `expires`, and the options that using() has changed.
-    options: dict[str, Any] = to_store(failure_task, due=failure_task.run_after)
+    options: dict[str, Any] = options_to_store(failure_task, due=failure_task.run_after)
     if sensitive := _inherited_secrets(task, failure_task):
         options["sensitive"] = sensitive
     # UNBOUND_RULES tells the worker that claims the failure task's job to compute the keys of its rules. That way, no key

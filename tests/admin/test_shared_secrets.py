@@ -139,7 +139,7 @@ def test_a_groups_error_masks_what_another_group_declares(is_imported, caplog):
     a_stream().append(PAYLOAD)
     a_group(quotes, max_attempts=1)
     declare_careful_group("ledger", is_imported)
-    known.note_own(None)  # This process has not read the releases yet, like a new child of a pool.
+    known.set_own_first_seen_at(None)  # This process has not read the releases yet, like a new child of a pool.
     consume_stream("ledger", raise_failures=False)
     assert_masked(EntryException.objects.get().traceback)
     assert_masked(caplog.text)

@@ -45,9 +45,9 @@ def own() -> Iterator[Any]:
 
 
 def hold(own: Any) -> None:
-    BASE_SETTINGS.hold()
-    PIN_PLANS.hold()
-    STATEMENT_TIMEOUT.hold(milliseconds="4321")
+    BASE_SETTINGS.apply()
+    PIN_PLANS.apply()
+    STATEMENT_TIMEOUT.apply(milliseconds="4321")
     prepare_statements(own)
 
 

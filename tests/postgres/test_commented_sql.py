@@ -30,7 +30,7 @@ def test_the_checks_of_a_schema_change_do_not_use_up_its_lock_timeout():
 def test_settings_apply_behind_a_pooler(monkeypatch):
     session = connection.connection
     monkeypatch.setattr(session, "cursor_factory", session.cursor_factory)  # The wrapper replaces it.
-    LocalSettingsWrapper(connection).take({"lock_timeout": "1234"})
+    LocalSettingsWrapper(connection).add_settings({"lock_timeout": "1234"})
     assert execute(LOCK_TIMEOUT) == [(1234,)]
 
 

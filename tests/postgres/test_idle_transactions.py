@@ -110,11 +110,11 @@ def test_a_ping_that_follows_the_commit_begins_no_transaction(dedicated):
 
 def test_code_that_hangs_in_a_transaction_is_reported_and_then_gets_no_more_pings(monkeypatch):
     pings, before, loop = [], connections["default"], ConnectedLoop()
-    monkeypatch.setattr(idle_transactions.Watch, "_ping", lambda self: pings.append(self))
+    monkeypatch.setattr(idle_transactions.IdlePinger, "_ping", lambda self: pings.append(self))
     monkeypatch.setattr(threading.Thread, "start", threading.Thread.run)
     loop.connect()
     try:
-        watch, now = connections["default"].pgbus_watch, time.monotonic()
+        watch, now = connections["default"].pgbus_pinger, time.monotonic()
         with transaction.atomic():
             limit()
             watch.check(now + 60)

@@ -54,7 +54,7 @@ def behind_a_pooler():
     session = connection.connection
     cursor_factory = session.cursor_factory
     wrapper = LocalSettingsWrapper(connection)
-    wrapper.take({"jit": "off", "idle_in_transaction_session_timeout": "47s"})
+    wrapper.add_settings({"jit": "off", "idle_in_transaction_session_timeout": "47s"})
     try:
         yield
     finally:

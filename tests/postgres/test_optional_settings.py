@@ -159,8 +159,8 @@ def dedicated(address, options=""):
     connection.settings_dict.update(address, NAME="postgres", USER="postgres")
     try:
         connection.connect()
-        BASE_SETTINGS.hold()
-        STATEMENT_TIMEOUT.hold(milliseconds="4321")
+        BASE_SETTINGS.apply()
+        STATEMENT_TIMEOUT.apply(milliseconds="4321")
         yield connection.connection
     finally:
         close(connection)

@@ -71,7 +71,7 @@ class Deployed:
         """Declare what a starting worker does, and return its release's fingerprint."""
         self.write(code)
         with lookup.as_worker():
-            lookup.autodiscover(own.DISCOVERED)
+            lookup.autodiscover(own.DISCOVERED_MODULES)
             # The threads of a worker do these steps in any order.
             CodeVersion(registry.definitions(), lease_seconds=60).sync()
             groups.declare(consumers.values())
@@ -100,7 +100,9 @@ def deployed(db, tmp_path, monkeypatch, capsys):
     app = Deployed(folder, capsys)
     with ExitStack() as stack:
         stack.enter_context(modify_settings(INSTALLED_APPS={"append": "yard"}))
-        lookup.autodiscover(own.DISCOVERED)  # Other tests need what the other apps declare on their first import.
+        lookup.autodiscover(
+            own.DISCOVERED_MODULES
+        )  # Other tests need what the other apps declare on their first import.
         for declared in REGISTRIES:
             stack.enter_context(mock.patch.dict(declared))
         for module in (apps, lookalikes, stream_apps):

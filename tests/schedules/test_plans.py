@@ -39,7 +39,7 @@ def test_statements_use_indexes(due_in, statistics):
     ]
     with sessions() as scheduler:
         scheduler.open()
-        scheduler.do(IN_INDEX_ORDER.hold)
+        scheduler.do(IN_INDEX_ORDER.apply)
         for statement, params in statements:
             nodes = scheduler.do(explained, statement.sql, params, analyze=True)
             scans = [
@@ -61,7 +61,7 @@ def test_the_overlap_check_reads_few_jobs():
     ids = [id for (id,) in execute("SELECT id FROM pgbus_schedules WHERE name = '1'")]
     with sessions() as scheduler:
         scheduler.open()
-        scheduler.do(IN_INDEX_ORDER.hold)
+        scheduler.do(IN_INDEX_ORDER.apply)
         for statement, params in [(sql.ADOPT_JOBS, {}), (sql.UNFINISHED_JOBS, {"max_failed": 5})]:
             nodes = scheduler.do(explained, statement.sql, {"ids": ids, "limit": 5, **params}, analyze=True)
             scans = [node for node in nodes if "Relation Name" in node and "Scan" in node["Node Type"]]

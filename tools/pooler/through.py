@@ -111,8 +111,8 @@ def test_settings_travel_with_each_statement_and_end_with_it():
     own = own_connection("test")
     try:
         own.connect()
-        PIN_PLANS.hold()
-        STATEMENT_TIMEOUT.hold(milliseconds="4321")
+        PIN_PLANS.apply()
+        STATEMENT_TIMEOUT.apply(milliseconds="4321")
         prepare_statements(own)
         assert ASK.tuples(number=7) == [("off", "4321ms", 7)]
         with transaction.atomic():
@@ -131,7 +131,7 @@ def test_a_statement_that_takes_too_long_is_cancelled_through_it():
     own = own_connection("test")
     try:
         own.connect()
-        STATEMENT_TIMEOUT.hold(milliseconds="50")
+        STATEMENT_TIMEOUT.apply(milliseconds="50")
         with pytest.raises(Exception, match="statement timeout"):
             Statement(sql="SELECT pg_sleep(20)").tuples()
         assert Statement(sql="SELECT 1").tuples() == [(1,)]

@@ -110,7 +110,7 @@ class InboxLoop(ConnectedLoop):
     def connected(self) -> None:
         """Prepare a new database connection, and have the next step read the identities again."""
         # Turn off sequential scans. One that was planned while a table was empty would stay in use as the table grows.
-        BY_INDEX.hold()
+        BY_INDEX.apply()
         self._is_identified = False  # The database may have been replaced.
 
     def work(self) -> float:

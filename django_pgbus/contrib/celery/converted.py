@@ -74,7 +74,7 @@ class RunnableConvertedTask(RunnableTask):
         is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts
         # Add the task's options, such as its deadline. A redrive has removed the deadline, which must not come back.
         if not is_redriven and document.options_in(job.payload).expires is None:
-            options = document.to_store(self.task, payloads.time_in(message.headers, "eta"))
+            options = document.options_to_store(self.task, payloads.time_in(message.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)
 
         # The job may have been sent before the conversion, without the task's rules, so have the worker add them. That is

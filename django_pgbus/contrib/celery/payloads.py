@@ -54,7 +54,7 @@ class Message(NamedTuple):
 def encode(message: dict[str, Any]) -> str:
     """Return the payload for a task message. Raises InvalidPayload if it cannot be stored."""
     is_exempt = is_exempt_from_size_limit.get()
-    with arguments.any_size() if is_exempt and is_exempt(message["headers"]) else nullcontext():
+    with arguments.without_size_limit() if is_exempt and is_exempt(message["headers"]) else nullcontext():
         return _encode(message)
 
 
@@ -109,7 +109,7 @@ def with_arguments(payload: str, message: Message) -> str:
     """Return the payload with the arguments of its Base64 body filled in. Raises InvalidPayload if they cannot be stored."""
     if "body" not in envelope(payload) or any(arguments.decode(payload)):
         return payload  # The body is not opaque, or the arguments have been filled in before.
-    with arguments.any_size():
+    with arguments.without_size_limit():
         # Without its braces, each text is the part `"args":[...],"kwargs":{...}` of a payload.
         empty_arguments = arguments.encode([], {})[1:-1]
         decoded_arguments = arguments.encode(message.args, message.kwargs)[1:-1]

@@ -42,7 +42,7 @@ from django_pgbus.contrib.celery.caller import sends_at_once as sends_at_once
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.contrib.celery.storing import store as store
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.formats.document import Document, options_in, to_store
+from django_pgbus.formats.document import Document, options_in, options_to_store
 from django_pgbus.formats.payload import decode
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
@@ -98,7 +98,7 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
     elif native and rules.has_constraints(native):
         # Store the task's own `expires`. A later enqueue must be able to tell that the holder of its key has expired.
-        options |= to_store(native, eta)
+        options |= options_to_store(native, eta)
     if native and rules.keeps_order(native) and (eta or priority) and not headers.get("retries"):
         raise InvalidTask(f"{task} is ordered, so it must be sent without countdown, eta and priority.")
     if message["content-type"] != "application/json":

@@ -1,9 +1,8 @@
 """
 `pgbus errors`: the failed jobs and stream entries, grouped by task, exception and failing line.
 
-Each such *error group* is listed once. Open circuit breakers are listed too, because the jobs that they park belong to
-no group. Reading stops at a `deadline` on the monotonic clock, and a *cursor* lets the next call continue with older
-jobs.
+Open circuit breakers are listed too, because the jobs that they park belong to no group. Reading stops at a `deadline`
+on the monotonic clock, and a cursor lets the next call continue with older jobs.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """
 `pgbus jobs`: list and search jobs in every state.
 
-A search reads pages of jobs until it has enough matches or time runs out. A *cursor* marks where it stopped, so that
-the next call can continue. A `SystemSnapshot` holds what a job's status depends on besides its row, such as the workers
-and the paused queues.
+A search reads pages of jobs until it has enough matches or time runs out. A cursor marks where it stopped, so that the
+next call can continue.
 """
 
 from __future__ import annotations
@@ -85,7 +84,6 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
 
     scan = _scan(terminal, filter, cursor=cursor, limit=limit, deadline=deadline, soonest=soonest)
-    # `with_waits()` adds what these jobs wait for, such as a workflow step or a stopped key.
     snapshot = job_status.read_snapshot().with_waits(scan.matching_jobs)
     document = {
         "jobs": list(_job_documents(scan.matching_jobs, snapshot)),

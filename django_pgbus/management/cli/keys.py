@@ -1,11 +1,8 @@
 """
 `pgbus release` and `limit`, and the option --key of `pause` and `resume`: act on one key.
 
-A key that contains a sensitive argument is shown masked. Its *reference*, "masked:...", is the key in encrypted form, and
-names it without revealing the value.
-
-A key is *in use* if `pgbus locks` lists it. The commands run the admin's actions, which take a *query* in place of a
-request. An action's `find()` returns the object that the query names, or None, and its `ask()` describes the change.
+A key that contains a sensitive argument is shown masked. Its reference, "masked:...", is the key in encrypted form, and
+names it without revealing the value. The commands run the admin's actions, with a query in place of a request.
 """
 
 from __future__ import annotations
@@ -145,7 +142,7 @@ def _add_limit_arguments(parser: ArgumentParser) -> None:
 
 def _set_limit(terminal: Terminal, options: Options) -> None:
     text = str(options["to"]).strip().lower()
-    # `CHOICES` turns "pause" into 0, and "restore" into None, which removes the override.
+    # "pause" stands for 0, and "restore" for None, which removes the override.
     limit = actions.CHOICES[text] if text in actions.CHOICES else parse_integer(text, "LIMIT", 0, MAX_TO)
     has_period = options["per"] is not None
     needs_period = options["kind"] == "rate" and bool(limit)

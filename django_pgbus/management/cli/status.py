@@ -1,8 +1,7 @@
 """
 `pgbus status`: the overall health, the job counts of each queue, and the consumer groups that are behind.
 
-A `Count` stops at a limit. Its `more` is then true, and its `number` is a lower bound. A consumer group is *behind* if
-it has entries to handle, and *followed* if a running worker serves it.
+A `Count` stops at a limit. Its `more` is then true, and its `number` is a lower bound.
 """
 
 from __future__ import annotations
@@ -109,8 +108,7 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
         notes += retry_notes()
     notes += report.notes
 
-    # `or_empty()` returns {} if the database refuses a read, as for a missing privilege, so that the rest of the status
-    # is still shown. `paces` reads how fast each queue has recently finished jobs.
+    # If the database refuses one of these reads, as for a missing privilege, the rest of the status is still shown.
     queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, or_empty(paces))]
     group_fields = or_empty(lambda: _fields_of_groups_behind(workers)) or {"groups": None, "more_groups": False}
     return {

@@ -62,7 +62,7 @@ class Command(BaseCommand):
 
 
 def _import(options: dict[str, Any], task_paths: dict[str, str]) -> Iterator[str]:
-    """Return the lines to print. A *step* says what becomes of one periodic task, such as a new schedule."""
+    """Return the lines to print. Each step of the plan says what becomes of one periodic task."""
     entries, notes = _read(options["path"], options["database"], options["timezone"])
     unused_names = sorted(task_paths.keys() - {entry.task for entry in entries})
     if unused_names:

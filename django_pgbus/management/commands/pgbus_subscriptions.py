@@ -65,8 +65,8 @@ class Command(BaseCommand):
         autodiscover()
         # Running workers restore the subscriptions of the newest release of the project's code, which would undo this
         # command. So record this code as the newest release first. A release lists everything that the code declares,
-        # so import the modules with tasks, streams and schedules too (`DISCOVERED`).
-        autodiscover(own.DISCOVERED, send_signal=False)
+        # so import the modules with tasks, streams and schedules too.
+        autodiscover(own.DISCOVERED_MODULES, send_signal=False)
         own.store_for_migrate(all_kinds())
         for warning in own.rename_warnings():
             self.stderr.write(warning)
@@ -80,8 +80,8 @@ class Command(BaseCommand):
             raise CommandError(f"{handler} is not subscribed{to_pattern}.")
         for removed_pattern in removed_patterns:
             self.stdout.write(f"{handler} unbound from {removed_pattern}")
-        # `unknown()` returns those of the given handlers that this code does not have.
-        if handler not in subscriptions.unknown([handler]):
+        is_in_code = handler not in subscriptions.unknown([handler])
+        if is_in_code:
             self.stdout.write(
                 "The handler is still in the code, so the next worker start or migrate will subscribe it again."
             )

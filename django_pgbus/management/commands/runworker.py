@@ -44,7 +44,7 @@ class Command(BaseCommand):
         Run the command from a shell.
 
         A new worker process may run `manage.py` again, only to set up Django as that script does. In such a process,
-        The script must end here, so that it does not start another supervisor.
+        the script must end here, so that it does not start another supervisor.
         """
         raise_if_rerunning_entry_point()
         self.from_command_line = argv[1:2] == sys.argv[1:2]  # False if a program has passed an `argv` of its own.

@@ -59,7 +59,7 @@ class Dispatcher(ConnectedLoop):
 
     def connected(self) -> None:
         """Make the sweeps use indexes on each new connection, whatever the table statistics say."""
-        BY_INDEX.hold()
+        BY_INDEX.apply()
 
     def work(self) -> float:
         """Run one batch of each sweep that is due, and return the seconds until the next one is."""
