@@ -30,10 +30,11 @@ def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
     Pass a task or its dotted path to list only the jobs of that task.
     """
     path = None if task is None else path_of(task)
+    rows = sql.WAITING.rows(task=path)
     sweep = CallSweep()
-    while sweep.sweep():  # A worker would have merged the debounced calls by now.
-        pass
-    return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in sql.WAITING.rows(task=path)]
+    while any(row.note == "debounced" for row in rows) and sweep.sweep():  # A worker would have merged these by now.
+        rows = sql.WAITING.rows(task=path)
+    return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in rows]
 
 
 def assert_enqueued(

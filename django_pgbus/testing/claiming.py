@@ -93,10 +93,11 @@ def _do_work_of_commit_hooks() -> Any:
     if survey.has_compensations and compensations.Unsettled().sweep():
         survey = sql.SURVEY.row()
 
-    # Promote the parked jobs whose concurrency slot or uniqueness key is free. `eager` also does what is normally left to
-    # the workers, such as moving expired jobs to their queues.
+    # Promote the parked jobs whose concurrency slot or uniqueness key is free.
     if survey.awaited_keys:
-        promote({(waits_for, key) for waits_for, key in survey.awaited_keys}, eager=True)
+        promote({(waits_for, key) for waits_for, key in survey.awaited_keys})
+        if survey.has_expired:
+            pacing.queue_expired_jobs()  # as a worker's sweep would
         survey = sql.SURVEY.row()
     return survey
 
