@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import cancel, concurrency, get_progress, workflows
+from django_pgbus import cancel, concurrency, get_progress, testing, workflows
 from django_pgbus.concurrency.sql import FIND_PROMOTABLE
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.sql import FIND_MANY
+from django_pgbus.limits.rate.sql import LOCK_EXPIRED
 from tests.jobs import noop
 from tests.limits import newest
 from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
@@ -106,3 +107,19 @@ def test_cancelling_an_older_job_promotes_the_newer_without_a_sweep():
     assert state(new) == "parked"
     cancel(old.id)
     assert state(new) == "ready"
+
+
+def test_listing_the_enqueued_jobs_is_one_statement_unless_a_call_is_debounced():
+    id = enqueue(one, "a")
+    with CaptureQueriesContext(connection) as queries:
+        assert [int(result.id) for result in testing.enqueued()] == [id]
+    assert len(queries) == 1
+
+
+def test_the_helpers_sweep_for_expired_jobs_only_if_one_has_expired():
+    enqueue(one, "a")
+    enqueue(one, "a")
+    sent = []
+    with transaction.atomic(), connection.execute_wrapper(lambda run, sql, *args: sent.append(sql) or run(sql, *args)):
+        assert len(testing.run_enqueued()) == 2
+    assert LOCK_EXPIRED.sent not in sent
