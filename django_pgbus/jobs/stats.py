@@ -18,6 +18,7 @@ from uuid import UUID
 from django_pgbus.jobs import sql
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
@@ -181,7 +182,7 @@ def at_key(key: str, limit: int) -> KeyUsers:
 
 def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[ListedJob]:
     """Return the jobs with these ids, highest id first. Jobs outside the tables named in `places` are omitted."""
-    return [ListedJob(**row._asdict()) for row in sql.JOBS.rows(ids=list(ids), places=list(places))]
+    return [ListedJob(**row._asdict()) for row in sql.JOBS.rows(ids=numbers(ids), places=list(places))]
 
 
 def job(id: int) -> JobDetails | None:

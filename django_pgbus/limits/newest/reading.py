@@ -14,7 +14,7 @@ from django_pgbus.jobs.blocked_executions import Awaited
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest import sql
-from django_pgbus.postgres.values import texts
+from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.uniqueness.policy import BoundKey, keeping_last, while_executing
 
 PAGE_SIZE: Final = 500  # how many jobs of one key are read, and so replaced, at a time
@@ -130,4 +130,4 @@ def paused_limits(pages: Collection[Page]) -> set[Awaited]:
 
 def superseded(dead_ids: Sequence[int]) -> dict[int, int]:
     """Return {id: id of a newer job} for the dead letters after which a newer job of their key has gone ahead."""
-    return dict(sql.SUPERSEDED.tuples(ids=list(dead_ids)))
+    return dict(sql.SUPERSEDED.tuples(ids=numbers(dead_ids)))
