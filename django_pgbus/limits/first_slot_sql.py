@@ -33,7 +33,8 @@ TAKE = Statement(
     )
     UPDATE pgbus_messages
     SET constraints = %(constraints)s::json
-    WHERE id = (TABLE slot)
+    FROM slot
+    WHERE id = ANY (ARRAY[slot.message_id])
     RETURNING (SELECT (found).slots FROM offer) AS slots
     """,
     locks=("messages", "semaphores"),
