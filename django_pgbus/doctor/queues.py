@@ -12,7 +12,7 @@ from typing import Any
 from django.utils.translation import override
 
 from django_pgbus.doctor import workload_sql
-from django_pgbus.insights.stats import or_empty, paces
+from django_pgbus.insights.stats import empty_if_unreadable, paces
 from django_pgbus.limits.held_slots import HeldSlots, held_slots
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 from django_pgbus.queues.stats import MAX_COUNT, Count, pauses
@@ -88,7 +88,7 @@ def _failing_queues(workers: Sequence[WorkerStats]) -> list[str]:
     paused_queues = pauses().queues
     return [
         name
-        for name, pace in or_empty(paces).items()
+        for name, pace in empty_if_unreadable(paces).items()
         if pace.is_shown_as_failing(is_served=bool(serving(name, workers)), is_paused=name in paused_queues)
     ]
 

@@ -28,8 +28,8 @@ WAIT_SECONDS: Final = Metric(
 
 def read(readings: Readings) -> None:
     """Read the run counts and durations of the busiest tasks."""
-    # `first()` keeps `MAX_SERIES` pairs of task and queue. A task and an event handler with the same name and queue have
-    # two rows but form one pair, so twice as many rows are read.
+    # A task and an event handler with the same name and queue have two rows but form one series, so twice as many rows
+    # are read.
     for group in readings.first(_group_by_labels(stats.totals(most=2 * families.MAX_SERIES))):
         labels = (group[0].task, group[0].queue)
         for outcome in OUTCOMES:

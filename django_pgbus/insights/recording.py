@@ -1,8 +1,8 @@
 """
 Sum the outcomes and durations of runs in a worker's memory, and write the sums to the database.
 
-There are separate sums for each *pair* of task and queue. A histogram is a list with one count for each bucket of `BOUNDS`.
-The metrics export those buckets. A *fine* histogram divides them further, by `FINE_BOUNDS`, for the percentiles.
+There are separate sums for each pair of task and queue. Durations are counted in two histograms: one with the buckets of
+`BOUNDS`, which the metrics export, and one with the narrower buckets of `FINE_BOUNDS`, for the percentiles.
 """
 
 from __future__ import annotations

@@ -211,7 +211,7 @@ def totals(most: int = 500) -> list[Runs]:
 
     The counts never decrease, except that a (task, queue) pair is deleted after a year without runs.
     """
-    return _runs(sql.TOTALS.rows(reach=MAX_TOTAL_ROWS, most=most))
+    return _runs_from_rows(sql.TOTALS.rows(reach=MAX_TOTAL_ROWS, most=most))
 
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
@@ -244,7 +244,7 @@ def by_queue(window: Window, most: int = 100, task: str = "", queue: str = "") -
 
 def series(window: Window, task: str = "", queue: str = "", *, other_names: Sequence[str] = ()) -> list[Point]:
     """Return one `Point` for each step of a window, oldest first. The runs of `other_names` count as those of `task`."""
-    rows = sql.SERIES.rows(**_span(window), task=task, other_names=list(other_names), queue=queue)
+    rows = sql.SERIES.rows(**_window_params(window), task=task, other_names=list(other_names), queue=queue)
     return [
         Point(
             at=row.at,
@@ -282,13 +282,11 @@ def usual_seconds(tasks: Collection[str]) -> dict[str, float]:
     return dict(sql.USUAL_SECONDS.tuples(tasks=sorted(tasks), reach=MAX_TOTAL_ROWS))
 
 
-def or_empty(read: Callable[[], dict[str, T]]) -> dict[str, T]:
+def empty_if_unreadable(read: Callable[[], dict[str, T]]) -> dict[str, T]:
     """Return the result of `read()`, or nothing if the statistics are unreadable. Workers run without them too."""
     try:
-        with (
-            transaction.atomic(using=database()),
-            idle_timeout(),
-        ):  # A savepoint, so that the caller's transaction survives.
+        # A savepoint, so that the caller's transaction survives.
+        with transaction.atomic(using=database()), idle_timeout():
             return read()
     except DatabaseError as error:
         if is_connection_loss(error):
@@ -327,16 +325,16 @@ def _grouped(
     order: str = "run_seconds",
 ) -> list[Runs]:
     rows = sql.GROUPED.rows(
-        **_span(window), by_task=by_task, by_queue=by_queue, order=order, most=most, task=task, queue=queue
+        **_window_params(window), by_task=by_task, by_queue=by_queue, order=order, most=most, task=task, queue=queue
     )
-    return _runs(rows)
+    return _runs_from_rows(rows)
 
 
-def _span(window: Window) -> dict[str, str]:
+def _window_params(window: Window) -> dict[str, str]:
     return {"window": f"{window.seconds} seconds", "step": f"{window.step} seconds"}
 
 
-def _runs(rows: Sequence[Any]) -> list[Runs]:
+def _runs_from_rows(rows: Sequence[Any]) -> list[Runs]:
     return [Runs(**{**row._asdict(), "run": tuple(row.run), "wait": tuple(row.wait)}) for row in rows]
 
 

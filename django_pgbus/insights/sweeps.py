@@ -2,8 +2,7 @@
 Merge run statistics into coarser rows and delete old rows.
 
 Workers insert "raw" rows, which are merged by the minute and also added to the all-time "total" of their task and queue.
-Each sweep handles at most `MAX_ROWS` rows, and returns how many it merged or deleted. A sweep that `resumes` gets a
-*bookmark*, which remembers where its last batch ended.
+Each sweep handles at most `MAX_ROWS` rows, and returns how many it merged or deleted.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ HOUR_RETENTION: Final = "8 days"
 TOTAL_RETENTION: Final = "366 days"
 
 
-def sum_written() -> int:
+def roll_up_raw_rows() -> int:
     """Leave the last minute unmerged, for `stats.current_rates()`. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("raw", "minute", span="1 minute", age="1 minute")
 
 
-def sum_minutes() -> int:
+def roll_up_minutes() -> int:
     """Merge the minutes that the chart of the last hour no longer needs. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("minute", "ten_minutes", span="10 minutes", age=MINUTE_RETENTION)
 
 
-def sum_ten_minutes() -> int:
+def roll_up_ten_minutes() -> int:
     """Merge the rows that the chart of the last day no longer needs. Locks: run_counts (SKIP LOCKED)."""
     return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTE_RETENTION)
 
@@ -53,9 +52,9 @@ def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:
 
 
 SWEEPS: Final = (
-    Sweep("roll up new run counts", 60, sum_written, MAX_ROWS),
-    Sweep("roll up minute run counts", 300, sum_minutes, MAX_ROWS),
-    Sweep("roll up ten-minute run counts", 300, sum_ten_minutes, MAX_ROWS),
+    Sweep("roll up new run counts", 60, roll_up_raw_rows, MAX_ROWS),
+    Sweep("roll up minute run counts", 300, roll_up_minutes, MAX_ROWS),
+    Sweep("roll up ten-minute run counts", 300, roll_up_ten_minutes, MAX_ROWS),
     Sweep("purge hourly run counts", 300, purge_hours, MAX_ROWS, resumes=True),
     Sweep("purge run totals", 3600, purge_totals, MAX_ROWS, resumes=True),
 )

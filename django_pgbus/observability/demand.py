@@ -46,9 +46,7 @@ def measure() -> Demand:
     unpaused_queues = [queue for queue in queues if not queue.paused]
     paused_names = {queue.name for queue in queues if queue.paused}
 
-    # A job that was enqueued for later is delayed or, if it has a limit, may be parked until it is due. This statement
-    # counts the due parked jobs of up to `most` queues, and the due schedules, each up to `limit`. The loop adds the
-    # due delayed jobs.
+    # A job that was enqueued for later is delayed or, if it has a limit, may be parked until it is due. Count both.
     due_counts = sql.DUE.row(ahead=AHEAD_SECONDS, most=MAX_QUEUES, limit=MAX_COUNT)
     due_jobs = Count.capped(due_counts.parked)
     for name, delays in read_once(queue_stats.delays).items():
@@ -59,20 +57,19 @@ def measure() -> Demand:
         ready=sum((queue.ready for queue in unpaused_queues), Count(0)),
         claimed=sum((queue.running for queue in queues), Count(0)),  # A pause does not stop a running job.
         due=due_jobs,
-        parked=_startable(),
+        parked=_count_startable_parked_jobs(),
         schedules=Count.capped(due_counts.schedules),
     )
 
 
-def _startable() -> Count:
+def _count_startable_parked_jobs() -> Count:
     """
     Count the parked jobs that a worker could start.
 
     A rate limit key counts with as many jobs as it will soon let start. Any other key counts as one job if it is free.
     """
     total = Count(0)
-    # There is one row for each kind of wait, with the number of `keys` that were read and the `number` of jobs.
-    # `after=""` starts at the first key. The one key beyond `MAX_KEYS` shows whether there are more.
+    # There is one row for each kind of wait. The one key beyond `MAX_KEYS` shows whether there are more.
     for row in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
         if row.keys > MAX_KEYS:
             # A key that was not read may have a job that can start, so keep one worker.

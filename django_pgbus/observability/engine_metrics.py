@@ -1,12 +1,4 @@
-"""
-The metrics of queues, finished jobs, workers and the database.
-
-A `Metric` has a name, a help text and label names. It is `bounded` if its query stops counting at a limit. Each `read_`
-function passes an object, such as one queue's statistics, to `set_each()`, which records every metric's `value` of it.
-
-Further arguments of `set()` and `set_each()` are the label values. `readings.first()` keeps the first `MAX_SERIES`
-items, to limit the size of a scrape. `read_once()` shares the result of a query between the sections of one scrape.
-"""
+"""The metrics of queues, finished jobs, workers and the database."""
 
 from __future__ import annotations
 

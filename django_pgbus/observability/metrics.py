@@ -3,9 +3,6 @@ Collect all metrics in a form that does not depend on a monitoring system.
 
 The metrics and their help texts are defined in `engine_metrics.py` and in each feature's `metrics` module, in groups called
 sections. If a section cannot be read, its metrics are omitted and `pgbus_scrape_section_up` is 0 for it.
-
-A *scrape* is one reading of all sections. A `Family` is a metric with its samples. `Readings.set()` records one sample,
-given the metric, the value and the label values.
 """
 
 from __future__ import annotations
@@ -95,7 +92,7 @@ def _read_section(section: Section, snapshot: ScrapeSnapshot, scrape_readings: R
     started_at = time.perf_counter()
     readings = Readings(section.metrics)
     try:
-        with snapshot.part():
+        with snapshot.section():
             section.read(readings)
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section=section.name, exception=error)

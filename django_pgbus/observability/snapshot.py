@@ -36,7 +36,7 @@ class ScrapeSnapshot:
         self._deadline = time.monotonic() + SCRAPE_TIMEOUT_SECONDS
 
     @contextmanager
-    def part(self) -> Iterator[None]:
+    def section(self) -> Iterator[None]:
         """
         Read one group of metrics in a savepoint.
 
@@ -63,10 +63,8 @@ def open_snapshot() -> Iterator[ScrapeSnapshot]:
     connection = connections[database()]
     # PostgreSQL cannot change the isolation level of a transaction that has already run a query.
     is_outermost = not connection.in_atomic_block and connection.get_autocommit()
-    # Inside a worker, `idle_timeout()` has the server end this transaction if it is left idle.
     with transaction.atomic(using=database()), idle_timeout():
         if is_outermost:
-            # `count()` only executes these two statements. They set the isolation level and turn off JIT compilation.
             ONE_SNAPSHOT.execute()
             NO_JIT.execute()
         # A caller's transaction goes on after the block, so it must get its own timeout back.

@@ -92,7 +92,7 @@ def demand(request: HttpRequest) -> HttpResponse:
     if refusal := _refusal(request):
         return refusal
     try:
-        with open_snapshot() as snapshot, snapshot.part():
+        with open_snapshot() as snapshot, snapshot.section():
             work = measure()
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section="demand", exception=error)

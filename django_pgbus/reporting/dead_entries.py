@@ -1,9 +1,4 @@
-"""
-Group failed stream entries by consumer group, exception class and failing line, as `errors.py` groups jobs.
-
-A failed entry is "dead" or "retrying". These share the filter of jobs, where `JOB_STATES` maps them to "dead" and "delayed".
-A group's *sample* is the entry that failed last, whose error message is shown for the whole group.
-"""
+"""Group dead and retrying stream entries by consumer group, exception class and failing line, as `errors.py` groups jobs."""
 
 from __future__ import annotations
 

@@ -8,9 +8,6 @@ The failing line is the innermost one of the project's own code or, if there is 
 job's code cannot be imported, a group's message is masked, unless it is the worker's explanation of missing code or a crash.
 
 A scan is limited by time and rows. If it stops early, its counts cover only what it read, and its cursor continues it.
-
-A group's *sample* is the job that failed last. To *parse* a row is to find the failing line in its traceback, which is the
-slow part of a statement.
 """
 
 from __future__ import annotations
@@ -36,7 +33,8 @@ GroupState = Literal["dead", "retrying"]
 
 MAX_GROUPS: Final = 1_000
 MAX_ROUNDS: Final = 3  # Each round sends at most one statement per table.
-# A statement parses tracebacks only in the rows that match the task and queue, so it may read more rows than it parses.
+# Finding the failing line is the slow part of a statement. So it parses tracebacks only in the rows that match the task and
+# queue, and may read more rows than it parses.
 MAX_READ_ROWS: Final = 50_000
 MAX_PARSED_ROWS: Final = 30_000
 FIRST_PARSED_ROWS: Final[dict[GroupState, int]] = {"dead": 6_000, "retrying": 2_000}
@@ -105,7 +103,7 @@ class ErrorGroups:
 
         The new `total` counts only the groups that the two list, and not those that their `limit` or `offset` left out.
         """
-        groups = _combined([*self.groups, *older.groups])
+        groups = _merge_by_id([*self.groups, *older.groups])
         return replace(
             older,
             groups=groups,
@@ -135,9 +133,8 @@ class TableScan:
         """Return this table's part of a `CURSOR`."""
         return f"d{self.last_died_at_micros}_{self.last_id}" if self.state == "dead" else f"r{self.last_id}"
 
-    def advance_for(self, filter: JobFilter, seconds: float) -> None:
+    def advance_within(self, filter: JobFilter, seconds: float) -> None:
         """Parse as many tracebacks as should fit in `seconds`, unless they are too few to be worth a statement."""
-        # `seconds_per_traceback` is the speed that the previous statement measured.
         affordable = int(PLANNED_SHARE_OF_TIME * seconds / max(self.seconds_per_traceback, 1e-9))
         min_rows = FIRST_PARSED_ROWS["retrying"] // 4
         if affordable >= min_rows:
@@ -152,8 +149,8 @@ class TableScan:
             below=self.last_id,
             at=None if self.last_died_at_micros is None else EPOCH + timedelta(microseconds=self.last_died_at_micros),
             ids=None if among is None else list(among),
-            reach=MAX_READ_ROWS if among is None else len(among),  # the most rows to read
-            most=max_tracebacks,  # the most of those to parse
+            reach=MAX_READ_ROWS if among is None else len(among),
+            most=max_tracebacks,
             tasks=stored_names(filter.task),
             queue=filter.queue,
             exception=filter.exception,
@@ -165,7 +162,7 @@ class TableScan:
             self.finished = True
             return
 
-        progress = rows[0]  # Every row tells where the statement stopped. The last row that it read is the "edge".
+        progress = rows[0]  # Every row tells where the statement stopped.
         self.last_id = progress.edge
         self.last_died_at_micros = progress.edge_micros
         self.last_died_at = progress.edge_at
@@ -175,7 +172,7 @@ class TableScan:
         for row in rows:
             if not row.ids:  # No job matched, so this row only tells the progress.
                 continue
-            group = _group(self.state, row)
+            group = _group_from_row(self.state, row)
             if filter.error_group in {"", group.id}:
                 self.groups.append(group)
                 self.job_ids += row.ids
@@ -198,7 +195,7 @@ def error_groups(
     if not 1 <= limit <= MAX_GROUPS or offset < 0:
         raise ValueError(f"Expected a limit from 1 to {MAX_GROUPS} and an offset >= 0, got {limit} and {offset}.")
     scans = _scan_tables(filter, cursor, seconds)
-    groups = _combined(group for scan in scans for group in scan.groups)
+    groups = _merge_by_id(group for scan in scans for group in scan.groups)
     counts = {scan.state: len(scan.job_ids) for scan in scans}
     unfinished = [scan for scan in scans if not scan.finished]
     return ErrorGroups(
@@ -300,7 +297,7 @@ def _scan_tables(filter: JobFilter, cursor: str, seconds: float) -> list[TableSc
         unfinished = [scan for scan in scans if not scan.finished]
         for index, scan in enumerate(unfinished):
             tables_left = len(unfinished) - index
-            scan.advance_for(filter, seconds=(deadline - time.monotonic()) / tables_left)
+            scan.advance_within(filter, seconds=(deadline - time.monotonic()) / tables_left)
     return scans
 
 
@@ -331,7 +328,7 @@ def _scans_at(cursor: str) -> list[TableScan]:
     return scans
 
 
-def _group(state: GroupState, row: Any) -> ErrorGroup:
+def _group_from_row(state: GroupState, row: Any) -> ErrorGroup:
     """Return the group in a row of `GROUPS`, whose `ids` start with the latest failure. Its message is read later."""
     digest = hashlib.sha256(json.dumps([row.task, row.exception, row.location]).encode()).hexdigest()
     return ErrorGroup(
@@ -348,7 +345,7 @@ def _group(state: GroupState, row: Any) -> ErrorGroup:
     )
 
 
-def _combined(parts: Iterable[ErrorGroup]) -> list[ErrorGroup]:
+def _merge_by_id(parts: Iterable[ErrorGroup]) -> list[ErrorGroup]:
     """Add up the parts that have the same id, and return the groups with the largest first."""
     groups: dict[str, ErrorGroup] = {}
     for part in parts:

@@ -1,11 +1,6 @@
 """
 The read-only statements that group failed jobs by their errors. Each one reads a bounded number of rows.
 
-`GROUPS` reads the next rows of one table: with `dead` the dead letters by (`died_at`, id), and otherwise the delayed jobs by
-id, both descending. It continues after the row that `at` and `below` name, or reads only the jobs in `ids`.
-A job's `errors` is a JSON array of {"exception", "traceback", "failed_at", ...}, so `errors -> -1` is its last error.
-It reads at most `reach` rows, and *parses* at most `most` of them, which means finding the failing line in the traceback.
-A filter that is not set is passed as NULL, '' or an empty array.
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that its columns are computed only once.
 """
 
@@ -60,6 +55,11 @@ def _as_timestamp(json_value: str) -> str:
 
 
 # --- The parts of `GROUPS`, in the order in which they run --------------------------------------------------
+#
+# `GROUPS` reads the next rows of one table: with `dead` the dead letters by (`died_at`, id), and otherwise the delayed jobs
+# by id, both descending. It continues after the row that `at` and `below` name, or reads only the jobs in `ids`.
+# It reads at most `reach` rows, and parses the tracebacks of at most `most` of them.
+# A filter that is not set is passed as NULL, '' or an empty array.
 
 # `letters`: the dead letters of the period. It is empty if `ids` are given, because `_GIVEN_LETTERS` then reads those.
 # `candidate` says that a row is a failed job, which every dead letter is, but not every delayed job.

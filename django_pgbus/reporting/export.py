@@ -27,12 +27,12 @@ JOB_ATTRIBUTES: Final = (
 )
 INCOMPLETE: Final = "ERROR: the export failed here, and this file is incomplete."
 # The places where a spreadsheet would start a formula. In many locales, it also splits a line at each semicolon.
-_FORMULA: Final = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uff20])""")
+_FORMULA_START: Final = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uff20])""")
 
 
 def csv_chunks(filter: JobFilter | None) -> Iterator[str]:
     """Yield the header, then the lines of one batch at a time. After an error, yield a line that says so, and raise."""
-    yield _line((*JOB_ATTRIBUTES, "arguments", "exception", "error"))
+    yield _csv_line((*JOB_ATTRIBUTES, "arguments", "exception", "error"))
     if filter is None:  # The user may view none of the chosen states.
         return
     try:
@@ -40,9 +40,9 @@ def csv_chunks(filter: JobFilter | None) -> Iterator[str]:
             # A job may have changed its state since the scan, even to one that the user may not view.
             jobs = [job for job in stats.jobs(ids) if job.state in (filter.states or stats.STATES)]
             contents = listed_contents(jobs)
-            yield "".join(_line(_values(job, contents[job.id])) for job in jobs)
+            yield "".join(_csv_line(_row_values(job, contents[job.id])) for job in jobs)
     except Exception:
-        yield _line([INCOMPLETE])
+        yield _csv_line([INCOMPLETE])
         raise
 
 
@@ -53,22 +53,24 @@ def last_traceback(job: ListedJob, contents: Contents) -> str:
     return contents.text(job.traceback or "")
 
 
-def _values(job: ListedJob, contents: Contents) -> list[Any]:
+def _row_values(job: ListedJob, contents: Contents) -> list[Any]:
     exception = exception_class(job.exception)
     message = message_in(last_traceback(job, contents), exception)
     return [*(getattr(job, name) for name in JOB_ATTRIBUTES), contents.preview, exception, message]
 
 
-def _line(values: Iterable[Any]) -> str:
-    return ",".join(map(_cell, values)) + "\r\n"
+def _csv_line(values: Iterable[Any]) -> str:
+    return ",".join(map(_csv_cell, values)) + "\r\n"
 
 
-def _cell(value: Any) -> str:
+def _csv_cell(value: Any) -> str:
     if value is None:
         return ""
     if isinstance(value, datetime):
         return aware(value).astimezone(UTC).isoformat()
     if isinstance(value, str) and value:
-        text = _FORMULA.sub("'", escaped(value))  # A leading apostrophe makes a spreadsheet read a formula as text.
+        text = _FORMULA_START.sub(
+            "'", escaped(value)
+        )  # A leading apostrophe makes a spreadsheet read a formula as text.
         return '"' + text.replace('"', '""') + '"'
     return str(value)

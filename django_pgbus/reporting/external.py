@@ -1,12 +1,9 @@
 """
-Show and find jobs that another task library, such as Celery, has sent through pgbus and knows by its own *external id*.
+Show and find jobs that another task library, such as Celery, has sent through pgbus and knows by its own id.
 
 A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
-`result_of(job)`, `follow(given)` and `is_sent(constraints)` in its `display` module. A *canvas* is Celery's word for a
+`result_of(job)`, `follow(given)` and `is_sent(constraints)` in its `display` module. A canvas is Celery's word for a
 chain or a group of tasks.
-
-A *source* is where such a library keeps its results, and a *reading* is what a source knows about one task. To *follow* a
-result, such as Celery's `AsyncResult`, is to find its tasks, so that their status can be read.
 """
 
 from __future__ import annotations

@@ -74,8 +74,8 @@ class JobFilter:
             raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
 
         # The class is frozen, so the normalized values cannot be assigned directly.
-        object.__setattr__(self, "states", _states(self.states))
-        object.__setattr__(self, "worker", _worker(self.worker))
+        object.__setattr__(self, "states", _clean_states(self.states))
+        object.__setattr__(self, "worker", _clean_worker(self.worker))
         object.__setattr__(self, "text", self.text.strip())
         object.__setattr__(self, "since", since)
         object.__setattr__(self, "until", until)
@@ -90,7 +90,7 @@ def _check_text(name: str, given: object) -> None:
         raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
 
 
-def _states(given: object) -> tuple[str, ...]:
+def _clean_states(given: object) -> tuple[str, ...]:
     if isinstance(given, str) or not isinstance(given, Iterable):
         raise ValueError(f"states must be a sequence of states, such as ('dead',), got {short_repr(given)}.")
     states = list(given)
@@ -100,7 +100,7 @@ def _states(given: object) -> tuple[str, ...]:
     return tuple(dict.fromkeys(states))
 
 
-def _worker(given: object) -> UUID | None:
+def _clean_worker(given: object) -> UUID | None:
     if given is None or given == "":
         return None
     try:

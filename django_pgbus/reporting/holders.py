@@ -2,9 +2,7 @@
 Describe the jobs that hold concurrency slots and uniqueness keys, and tell whether a key is stuck.
 
 Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
-A key is *stuck* if due jobs are parked for it, and no job has taken it for a long time. The lease of a slot is *silent* if
-its worker has stopped renewing it, and *waiting* if its job waits for a worker or a retry. A key's kind (`waits_for`)
-is "semaphore" for a concurrency key, and "key" for a uniqueness key.
+A key is stuck if due jobs are parked for it, and no job has taken it for a long time.
 """
 
 from __future__ import annotations
@@ -33,7 +31,7 @@ UNUSUALLY_LONG: Final = _("unusually long")
 _WAITING_STATES: Final = {"ready", "delayed", "parked"}
 
 
-class Stuck:
+class StuckLookup:
     """Which keys are stuck and which runs are unusually long, as `pgbus status` judges. Each is read once, if needed."""
 
     def concurrency(self, key: KeyStats) -> float | None:
@@ -56,7 +54,6 @@ class Stuck:
 
     @cached_property
     def _seconds_by_key(self) -> dict[tuple[str, str], float]:
-        # A key is stuck after `age`. `reach` limits the slots and parked jobs that are read, and `limit` the keys returned.
         rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
         return {(row.waits_for, row.key): row.seconds for row in rows}
 
@@ -99,7 +96,7 @@ class Holder:
 
 
 def describe_holders(
-    ids: Sequence[int], *, stuck: Stuck | None = None, now: SystemSnapshot | None = None
+    ids: Sequence[int], *, stuck: StuckLookup | None = None, now: SystemSnapshot | None = None
 ) -> dict[int, Holder]:
     """
     Describe these jobs as holders, by id. A job that no longer exists is omitted.
@@ -111,12 +108,12 @@ def describe_holders(
         return {}
 
     slots = concurrency_stats.slots_of(ids)
-    snapshot = (now or job_status.read_snapshot()).with_waits(jobs)
-    stuck = stuck or Stuck()
+    snapshot = (now or job_status.read_snapshot()).with_details_of(jobs)
+    stuck = stuck or StuckLookup()
     return {job.id: _describe(job, slots.get(job.id), snapshot, stuck) for job in jobs}
 
 
-def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
+def longest_first(holders: Iterable[SlotHolder], stuck: StuckLookup) -> list[int]:
     """Return the job ids of a key's holders, longest first. Unresponsive and unusually long ones precede all others."""
 
     def rank(holder: SlotHolder) -> tuple[object, ...]:
@@ -137,13 +134,13 @@ def describe_pauses(queues: Iterable[str]) -> str:
     return " ".join(gettext("Queue %(queue)s is paused.") % {"queue": formatting.printable(queue)} for queue in queues)
 
 
-def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, stuck: Stuck) -> Holder:
+def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, stuck: StuckLookup) -> Holder:
     status = job_status.describe_job(job, snapshot)
     running_for = None
 
     # A dead letter that halts its key still has its slot, whose lease nobody renews. That must not show as "unresponsive".
     if slot and slot.lease is Lease.SILENT and job.state != "dead":
-        status = replace(status, kind=StatusKind.LOST, state=_unresponsive(slot))
+        status = replace(status, kind=StatusKind.LOST, state=_unresponsive_label(slot))
     elif status.kind is StatusKind.RUNNING and job.started_at:
         running_for = max(0.0, (snapshot.time - job.started_at).total_seconds())
         state = gettext("running for %(age)s") % {"age": formatting.age(running_for)}
@@ -155,7 +152,7 @@ def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, 
     return Holder(job=job, slot=slot, status=status, obstacles=obstacles, is_long=stuck.is_long(job.id, running_for))
 
 
-def _unresponsive(slot: SlotStats) -> str:
+def _unresponsive_label(slot: SlotStats) -> str:
     if slot.silent_since is None:
         return singular("unresponsive")
     return singular("unresponsive since %(time)s") % {"time": formatting.timestamp(slot.silent_since)}
@@ -164,14 +161,14 @@ def _unresponsive(slot: SlotStats) -> str:
 def _obstacles(job: ListedJob, snapshot: SystemSnapshot) -> Iterator[str]:
     """Yield every obstacle, because a retry does not start on time if its queue is paused or has no worker."""
     if job.reason == "retry" and job.due_at:
-        yield _retry(job, (job.due_at - snapshot.time).total_seconds())
+        yield _describe_retry(job, (job.due_at - snapshot.time).total_seconds())
     if job.queue in snapshot.pauses.queues:
         yield describe_pauses([job.queue])
     elif snapshot.unserved([job.queue]):
         yield job_status.NOT_SERVED % {"queue": formatting.printable(job.queue)}
 
 
-def _retry(job: ListedJob, due_in: float) -> str:
+def _describe_retry(job: ListedJob, due_in: float) -> str:
     """Return "ValueError. Retry due in 5 s." Masking the error's message would need the payload of every holder."""
     error = exception_class(job.exception).rpartition(".")[2]
     error = formatting.shortened(error, formatting.MAX_SUMMARY_CHARACTERS)

@@ -1,8 +1,4 @@
-"""
-The read-only statements that help to interpret what an operator has typed.
-
-A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
-"""
+"""The read-only statements that help to interpret what an operator has typed."""
 
 from django_pgbus.postgres import Statement
 

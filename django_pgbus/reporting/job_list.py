@@ -2,8 +2,7 @@
 What the admin's job list reads besides a search (`search.py`): jobs in a useful order, their number, and the jobs of a key.
 
 A key may contain a secret. Showing the jobs of such a key to someone who has typed it would confirm a guess, so only its
-encrypted reference (`secret_keys.reference()`) finds them. `secret_keys.resolve()` turns a reference back into its key, and
-returns any other text unchanged.
+encrypted reference (`secret_keys.reference()`) finds them.
 """
 
 from __future__ import annotations
@@ -127,7 +126,7 @@ def key_users(text: str, limit: int) -> KeyUsers:
     key = secret_keys.resolve(text)
     users = stats.at_key(key, limit)
     if key == text and users.jobs:  # The text is no encrypted reference, so it may be a guess.
-        names = key_masking.names_of(users.jobs)
+        names = key_masking.key_names_of_jobs(users.jobs)
         if any(keys.confirms_guess(key, names.get(form, "")) for form in (key, stored(key))):
             return KeyUsers()
     return users
@@ -142,7 +141,7 @@ def parked_key(text: str) -> str | None:
         return None
     parked = _rows_of("BlockedExecution").filter(waits_for__in=constraints.waits(), key=key)
     # Only the arguments of its jobs tell whether the key contains a secret.
-    masked_names = key_masking.names_of(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
+    masked_names = key_masking.key_names_of_jobs(list(parked.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
     return None if keys.confirms_guess(text, masked_names.get(key, "")) else key
 
 

@@ -1,8 +1,4 @@
-"""
-The read-only statements that read the payloads of listed jobs.
-
-A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
-"""
+"""The read-only statements that read the payloads of listed jobs."""
 
 from django_pgbus.postgres import Statement
 

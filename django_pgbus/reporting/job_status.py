@@ -4,11 +4,6 @@ Describe the status of a job and explain why it is waiting.
 The admin, the command line and the MCP tools use these descriptions. They are computed from the job's row, the
 paused queues and the registered workers. A job is any object with the fields of `JobRow` that its state uses.
 Rows of different tables have different fields, so code that takes a job in any state reads them with `getattr()`.
-
-A key is *stopped* if no job may start under it: a dead letter has halted it, an operator has paused it, or its circuit
-breaker is open.
-
-A parked job's `waits_for` is the kind of its key, such as "semaphore" or "rate". Its `due_at` is None once it is due.
 """
 
 from __future__ import annotations
@@ -70,7 +65,7 @@ class SystemSnapshot:
     """
     The paused queues and the workers, which the status of every job depends on.
 
-    The other fields concern particular jobs, and are empty until `with_waits()` reads them.
+    The other fields concern particular jobs, and are empty until `with_details_of()` reads them.
     """
 
     pauses: Pauses
@@ -89,7 +84,7 @@ class SystemSnapshot:
         """Return whether any worker takes jobs. One that drains or is unresponsive does not."""
         return any(worker.takes_jobs for worker in self.workers)
 
-    def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
+    def with_details_of(self, jobs: Sequence[Any]) -> SystemSnapshot:
         """Return a copy that knows the suspended workflows, stopped keys and forced cancellations of these jobs."""
         workflow_ids = [job.id for job in jobs if _may_be_suspended(job)]
         keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
@@ -102,12 +97,12 @@ class SystemSnapshot:
             force_cancelled_ids=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
         )
 
-    def halted_by(self, job: Any) -> bool:
+    def halts_its_key(self, job: Any) -> bool:
         """Return whether `job` is a dead letter that halts its concurrency key."""
         return any(stopped_key.job == job.id for stopped_key in self.stopped_keys)
 
-    def stop_of(self, job: Any) -> StoppedKey | None:
-        """Return the stopped key that a parked job waits for, if any."""
+    def stopped_key_of(self, job: Any) -> StoppedKey | None:
+        """Return the halted or paused key, or the open circuit breaker, that a parked job waits for, if any."""
         for stopped_key in self.stopped_keys:
             if stopped_key.waits_for == job.waits_for and stopped_key.key == job.key:
                 return stopped_key
@@ -308,7 +303,7 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
 
 def describe_dead(job: Any, snapshot: SystemSnapshot, reason: Text) -> DisplayStatus:
     """Return the status of a dead letter, which says whether it halts its key."""
-    if snapshot.halted_by(job):
+    if snapshot.halts_its_key(job):
         reason = f"{str(reason).rstrip('.')}. {HALTS_ITS_KEY}"
     return describe_finished("dead", reason)
 
@@ -402,9 +397,9 @@ def _describe_timed(job: Any, snapshot: SystemSnapshot, not_due: tuple[Text, Tex
 def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the first reason that keeps a parked job waiting: a stopped key, its time, a pause, or what it needs."""
     is_queue_paused = job.queue in snapshot.pauses.queues
-    stop = snapshot.stop_of(job)
+    stop = snapshot.stopped_key_of(job)
     is_released = snapshot.waits_after_release(job)
-    is_due = job.due_at is None or is_released
+    is_due = job.due_at is None or is_released  # A parked job loses its `due_at` once it is due.
     # A stopped key explains the wait of a job that is due. A job that is not due waits for its own time instead, unless
     # the stop has an end (`until`), as an open circuit breaker does. The breaker may have set that job's due time, so
     # "not due yet" would hide the cause.

@@ -1,9 +1,8 @@
 """
 Mask sensitive arguments in the names of a job's keys, such as "login-********".
 
-A job's `constraints` column is JSON with its *rules*, such as a uniqueness key and a concurrency limit. Each has a `key`,
-and a `name` to show instead. A job stores the masked name when it is enqueued. A stored job can lack one, for example if
-its task declared the argument sensitive only later. This module computes the name from the job's arguments.
+A job stores the masked name in its constraints when it is enqueued. A stored job can lack one, for example if its task
+declared the argument sensitive only later. This module computes the name from the job's arguments.
 """
 
 from __future__ import annotations
@@ -77,7 +76,7 @@ def masked_jobs(jobs: Sequence[J]) -> list[J]:
     return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
 
 
-def names_of(ids: Collection[int]) -> dict[str, str]:
+def key_names_of_jobs(ids: Collection[int]) -> dict[str, str]:
     """Return {stored key: name} for those keys of these jobs that are hashed or masked. Makes at most two queries."""
     jobs = job_columns(ids, "id", "task", "constraints")
     constraints_by_id = {id: text for id, _task, text in jobs}

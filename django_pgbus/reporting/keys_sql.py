@@ -3,8 +3,7 @@ The read-only statement that finds keys by a part of their name, in any case. It
 
 A key's `name` is the form that operators see, with sensitive values masked. It is empty if the key itself is shown.
 `part` is the text to find, and `pattern` a looser LIKE pattern for it. `json_part` is `part` as JSON spells it.
-No index covers names, so each source of keys reads
-only its first `reach` rows, and yields at most `most` keys.
+No index covers names, so each source of keys reads only its first `reach` rows, and yields at most `most` keys.
 """
 
 from django_pgbus.postgres import Statement

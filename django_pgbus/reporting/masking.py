@@ -5,8 +5,8 @@ Only the code that receives a payload knows which of its values are sensitive. I
 or the payload is malformed, the whole payload is hidden. So is the text, unless the code declares nothing sensitive.
 Stored data is untrusted and may have any structure.
 
-A job's *code* is its task, its event handler, or the consumer of its stream entry. Its *secrets* are the values of its
-sensitive arguments. They are also removed from other text, such as a traceback. None stands for secrets that are unknown.
+The values of a job's sensitive arguments are its secrets. They are also removed from other text, such as a traceback.
+None stands for secrets that are unknown.
 """
 
 from __future__ import annotations
@@ -194,10 +194,10 @@ def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     args, kwargs = masked(task, *decode(payload, typed=False))  # Dates and UUIDs stay strings, to be shown as JSON.
 
     # If a Celery task's arguments are opaque, or its sender has hidden them, show Celery's own reprs of them instead.
-    foreign_job = external.describe(payload)
-    if foreign_job and foreign_job.shown_arguments:
+    external_job = external.describe(payload)
+    if external_job and external_job.shown_arguments:
         args = []
-        kwargs = foreign_job.shown_arguments
+        kwargs = external_job.shown_arguments
         if not options_in(payload).sensitive:  # The sender has not chosen these texts, so they may quote credentials.
             kwargs = {
                 name: MASK if sensitive_of(task) or may_hold_credentials(str(text)) else text

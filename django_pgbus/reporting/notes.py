@@ -9,7 +9,7 @@ from datetime import timedelta
 from statistics import mode
 from typing import Any, Final
 
-from django_pgbus.insights.stats import or_empty, usual_seconds
+from django_pgbus.insights.stats import empty_if_unreadable, usual_seconds
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import MAX_HOLDERS, RetryingKey
@@ -51,7 +51,7 @@ def long_jobs() -> list[LongJob]:
         return []
 
     # A task without statistics has no average, so each of its jobs counts as unusual after `LONG_AFTER`.
-    average_seconds = or_empty(lambda: usual_seconds({row.task for row in rows}))  # {} if the statistics are unreadable
+    average_seconds = empty_if_unreadable(lambda: usual_seconds({row.task for row in rows}))
     unusual_rows = [row for row in rows if row.seconds >= LONG_AFTER_AVERAGE_RUNS * average_seconds.get(row.task, 0.0)]
     unusual_rows.sort(key=lambda row: not row.holds_key)
     return [
@@ -61,13 +61,13 @@ def long_jobs() -> list[LongJob]:
             topic=row.topic,
             seconds=row.seconds,
             average_seconds_of_task=average_seconds.get(row.task),
-            unique_key=_held_key(row),
+            unique_key=_held_unique_key(row),
         )
         for row in unusual_rows
     ]
 
 
-def _held_key(row: Any) -> BoundKey | None:
+def _held_unique_key(row: Any) -> BoundKey | None:
     # The job's constraints still name its key after an operator has taken the key away.
     return constraints.parse_or_empty(row.constraints).get(BoundKey) if row.holds_key else None
 
@@ -103,7 +103,7 @@ def _fate_of_duplicates(key: BoundKey) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class HeldKey:
+class KeyHeldByRetries:
     """A key whose slots are all held by jobs that wait for a retry. `job` has their commonest `error`."""
 
     key: RetryingKey
@@ -114,20 +114,20 @@ class HeldKey:
 
 def retry_notes() -> list[str]:
     """Return advice for the keys whose parked jobs wait only for retries. Many keys with a like cause share one note."""
-    held_keys = _held_keys()
+    held_keys = _keys_held_by_retries()
     by_broken_code = [held for held in held_keys if held.error in CODE_ERRORS]
     by_other_errors = [held for held in held_keys if held.error not in CODE_ERRORS]
 
     notes = []
-    for alike in (by_broken_code, by_other_errors):
-        if len(alike) > MAX_NOTED_KEYS:
-            notes.append(_note_on_many_keys(alike))
+    for similar_keys in (by_broken_code, by_other_errors):
+        if len(similar_keys) > MAX_NOTED_KEYS:
+            notes.append(_note_on_many_keys(similar_keys))
         else:
-            notes += [_note_on_key(held) for held in alike]
+            notes += [_note_on_key(held) for held in similar_keys]
     return notes
 
 
-def _held_keys() -> list[HeldKey]:
+def _keys_held_by_retries() -> list[KeyHeldByRetries]:
     keys = {key.key: key for key in concurrency_stats.held_by_retries(MAX_EXAMINED_KEYS)}
     if not keys:
         return []
@@ -135,13 +135,13 @@ def _held_keys() -> list[HeldKey]:
     paused_queues = {queue.name for queue in queue_stats.queues() if queue.paused}
     rows = notes_sql.HOLDERS_ERRORS.rows(keys=list(keys), limit=MAX_HOLDERS)
     return [
-        HeldKey(keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues)
+        KeyHeldByRetries(keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues)
         for row in rows
         if (queues := frozenset(row.queues).difference(paused_queues))
     ]
 
 
-def _note_on_key(held: HeldKey) -> str:
+def _note_on_key(held: KeyHeldByRetries) -> str:
     key = held.key
     sentences = [
         f"Jobs are parked for the concurrency key {key.label!r}, whose slots are all held by jobs that wait for a retry."
@@ -155,7 +155,7 @@ def _note_on_key(held: HeldKey) -> str:
     return " ".join(sentences)
 
 
-def _note_on_many_keys(held_keys: Sequence[HeldKey]) -> str:
+def _note_on_many_keys(held_keys: Sequence[KeyHeldByRetries]) -> str:
     count = Count(len(held_keys), more=len(held_keys) == MAX_EXAMINED_KEYS)
     sentences = [
         f"Jobs are parked for {count} concurrency keys, whose slots are all held by jobs that wait for a retry."

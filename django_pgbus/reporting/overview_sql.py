@@ -1,8 +1,4 @@
-"""
-The read-only statements that sum up the whole installation, for the admin's menu and overview and the health checks.
-
-A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
-"""
+"""The read-only statements that sum up the whole installation, for the admin's menu and overview and the health checks."""
 
 from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement

@@ -4,14 +4,11 @@ Read the job tables from the highest id down, in steps that are bounded by rows,
 No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
 a table (the running jobs, a period, a batch, an event or a key, for example), the scan reads only those rows.
 
-The table that holds a job is called its *place*, such as "delayed" or "dead". Each step covers a *window* of the next jobs,
-whose size is the *reach*. PostgreSQL returns the *candidates* among them, and Python checks the text and the error group.
+Each step searches the next page of jobs. PostgreSQL returns the candidates among them, and Python checks the text and the
+error group. A place is the table that holds a job, such as "delayed" or "dead".
 
-A job is *covered* once a step has passed its id. `restrictions` are the SQL parameters that confine each place to the ids
-that an index has named, such as {"dead_ids": "{7,9}", "done_ids": None}. None lets a statement read any job of that place.
-
-Text search must not reveal secrets. PostgreSQL rules out jobs by regular expressions (*patterns*) only where it can see no
-sensitive value. Python masks the other jobs, and searches them afterwards.
+Text search must not reveal secrets. PostgreSQL rules out jobs by regular expressions only where it can see no sensitive
+value. Python masks the other jobs, and searches them afterwards.
 """
 
 from __future__ import annotations
@@ -63,7 +60,7 @@ IdsByPlace = dict[str, list[int]]
 
 class _StepResult(NamedTuple):
     matches: list[int]
-    stopped_early_at: int | None  # If a limit ended the step inside its window, the next one continues below this id.
+    stopped_early_at: int | None  # If a limit ended the step inside its page, the next one continues below this id.
 
 
 def oldest_matches(filter: JobFilter, start: int, max_matches: int, seconds: float) -> tuple[list[int], int | None]:
@@ -94,7 +91,7 @@ def oldest_matches(filter: JobFilter, start: int, max_matches: int, seconds: flo
 
 class Scan:
     """
-    A search in progress. All jobs with an id of at least `before` have been covered.
+    A search in progress. All jobs with an id of at least `before` have been searched.
 
     `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
     that found enough matches, both also include the rest of its last step.
@@ -121,7 +118,7 @@ class Scan:
         self._cannot_match = not self.places or _has_unstorable_character(filter)
         self.complete = self._cannot_match
         self._task_names = stored_names(filter.task)
-        self._reach = FIRST_STEP_ROWS
+        self._page_size = FIRST_STEP_ROWS
         self._indexes = _Indexes(filter, self.states, self.places)
 
     def run(self, max_matches: int, seconds: float, steps: int | None = None) -> list[int]:
@@ -143,7 +140,7 @@ class Scan:
                 if getattr(error.__cause__, "sqlstate", None) != CANCELED:
                     raise
                 # A step has timed out: the payloads are much larger than the previous ones, or the server is busy.
-                self._reach = MIN_STEP_ROWS
+                self._page_size = MIN_STEP_ROWS
                 self._indexes.skip_if_unread()
                 if self.before != start:  # Earlier steps have made progress, which the caller can report.
                     break
@@ -159,13 +156,13 @@ class Scan:
             return None
         if id == MAX_JOB_ID:  # The end of the range below would not fit in a bigint.
             return None
-        unrestricted = self._restrictions(possible_ids={}, reach=0)
-        rows = self._candidates(low=id, before=id + 1, limit=1, restrictions=unrestricted)
+        unrestricted = self._id_params(possible_ids={}, page_size=0)
+        rows = self._fetch_candidates(low=id, before=id + 1, limit=1, id_params=unrestricted)
         return id if self._in_error_group(rows) else None
 
     def event_matches(self, limit: int) -> list[int]:
         """
-        Return the matching jobs of the event whose id is the search text, among those not yet covered. This uses an index.
+        Return the matching jobs of the event whose id is the search text, among those not yet searched. This uses an index.
 
         There are none if the text is not an event's id, or if the filter asks for another event.
         """
@@ -177,32 +174,32 @@ class Scan:
         """Take steps until a limit is reached. `ids` is extended in place, so that it survives a step that times out."""
         steps_taken = 0
         while not self.complete and len(ids) < max_matches:
-            ids += self._step(max_matches - len(ids))
+            ids += self._search_next_page(max_matches - len(ids))
             steps_taken += 1
             if monotonic() >= deadline or steps_taken == max_steps:
                 return
 
-    def _step(self, max_matches: int) -> list[int]:
-        """Cover the next window and return the ids of its matches. Stop inside the window once `max_matches` are found."""
+    def _search_next_page(self, max_matches: int) -> list[int]:
+        """Search the next page of jobs, and return the ids of up to `max_matches` matches."""
         possible_ids = self._possible_ids()
         started = monotonic()
-        restrictions = self._restrictions(possible_ids, self._reach)
+        id_params = self._id_params(possible_ids, self._page_size)
 
         lowest_allowed = self._lowest_allowed_id(possible_ids)
-        window = self._window(lowest_allowed, restrictions)
-        # A window that is not full has all jobs down to the lowest allowed id.
-        low = window.low if window.number >= self._reach else lowest_allowed
+        page = self._measure_page(lowest_allowed, id_params)
+        is_full_page = page.number >= self._page_size
+        low = page.low if is_full_page else lowest_allowed
 
-        ids, stopped_early_at = self._matches_from(low, max_matches, restrictions)
+        ids, stopped_early_at = self._matches_from(low, max_matches, id_params)
         if stopped_early_at is not None and len(ids) < max_matches:
-            # The caller may stop here and report what was covered, so count only that part of the window.
-            window = self._window(stopped_early_at, restrictions)
+            # The caller may stop here and report what was searched, so count only that part of the page.
+            page = self._measure_page(stopped_early_at, id_params)
 
         self.complete = low <= self.min_id and stopped_early_at is None
         self.before = stopped_early_at or low
-        self.scanned += window.number
-        self.covered_to = window.enqueued_at or self.covered_to
-        self._adjust_reach(covered_jobs=window.number, seconds=monotonic() - started)
+        self.scanned += page.number
+        self.covered_to = page.enqueued_at or self.covered_to
+        self._adjust_page_size(searched_jobs=page.number, seconds=monotonic() - started)
         return ids
 
     def _possible_ids(self) -> IdsByPlace:
@@ -210,12 +207,16 @@ class Scan:
             return dict.fromkeys(self.places, self._jobs_with_external_id)
         return self._indexes.possible_ids()
 
-    def _restrictions(self, possible_ids: IdsByPlace, reach: int) -> dict[str, str | None]:
-        """Return the next `reach` possible ids of each place as SQL parameters: {"dead_ids": "{7,9}", "done_ids": None}."""
+    def _id_params(self, possible_ids: IdsByPlace, page_size: int) -> dict[str, str | None]:
+        """
+        Return the next `page_size` possible ids of each place as SQL parameters: {"dead_ids": "{7,9}", "done_ids": None}.
+
+        None lets a statement read any job of that place.
+        """
         arrays: dict[str, str | None] = {f"{place}_ids": None for place in PLACES}
         for place, ids in possible_ids.items():
-            uncovered = bisect_left(ids, self.before)
-            next_ids = ids[max(0, uncovered - reach) : uncovered]
+            unsearched_count = bisect_left(ids, self.before)
+            next_ids = ids[max(0, unsearched_count - page_size) : unsearched_count]
             arrays[f"{place}_ids"] = "{" + ",".join(map(str, next_ids)) + "}"
         return arrays
 
@@ -223,25 +224,25 @@ class Scan:
         """
         Return the id below which this step must not read.
 
-        A step is given only the next `reach` possible ids of each place. If some of those jobs are gone, its window would
-        extend further down, and pass over the possible ids that it was not given.
+        A step is given only one page of the possible ids of each place. If some of those jobs are gone, the step would
+        read further down, and pass over the possible ids that it was not given.
         """
         lowest = self.min_id
         for ids in possible_ids.values():
-            uncovered = bisect_left(ids, self.before)
-            if uncovered > self._reach:
-                lowest = max(lowest, ids[uncovered - self._reach])
+            unsearched_count = bisect_left(ids, self.before)
+            if unsearched_count > self._page_size:
+                lowest = max(lowest, ids[unsearched_count - self._page_size])
         return lowest
 
-    def _window(self, low: int, restrictions: dict[str, str | None]) -> Any:
-        """Return a row about the next `reach` jobs down to `low`: their `number`, their lowest id, and its enqueue time."""
-        return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._reach, **restrictions)
+    def _measure_page(self, low: int, id_params: dict[str, str | None]) -> Any:
+        """Return a row about the next page of jobs down to `low`: their `number`, their lowest id, and its enqueue time."""
+        return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._page_size, **id_params)
 
-    def _matches_from(self, low: int, max_matches: int, restrictions: dict[str, str | None]) -> _StepResult:
-        """Return up to `max_matches` matches among the uncovered jobs down to `low`."""
+    def _matches_from(self, low: int, max_matches: int, id_params: dict[str, str | None]) -> _StepResult:
+        """Return up to `max_matches` matches among the unsearched jobs down to `low`."""
         # A text and an error group are checked after the query, so not every fetched row will match.
         limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(max_matches, MAX_STEP_ROWS)
-        rows = self._candidates(low, self.before, limit, restrictions)
+        rows = self._fetch_candidates(low, self.before, limit, id_params)
 
         ids = []
         for row in self._in_error_group(rows):
@@ -269,19 +270,15 @@ class Scan:
         members = errors.members_among(self.filter, [row.id for row in rows])
         return [row for row in rows if row.id in members]
 
-    def _adjust_reach(self, *, covered_jobs: int, seconds: float) -> None:
-        """Choose the reach with which the next step should take `STEP_SECONDS`, at the speed of the last one."""
-        affordable = int(covered_jobs * STEP_SECONDS / max(seconds, 1e-6))
-        at_least = max(self._reach // MAX_SHRINK_FACTOR, MIN_STEP_ROWS)
-        at_most = min(self._reach * MAX_GROWTH_FACTOR, MAX_STEP_ROWS)
-        self._reach = min(max(affordable, at_least), at_most)
+    def _adjust_page_size(self, *, searched_jobs: int, seconds: float) -> None:
+        """Choose the page size with which the next step should take `STEP_SECONDS`, at the speed of the last one."""
+        affordable = int(searched_jobs * STEP_SECONDS / max(seconds, 1e-6))
+        at_least = max(self._page_size // MAX_SHRINK_FACTOR, MIN_STEP_ROWS)
+        at_most = min(self._page_size * MAX_GROWTH_FACTOR, MAX_STEP_ROWS)
+        self._page_size = min(max(affordable, at_least), at_most)
 
-    def _candidates(self, low: int, before: int, limit: int, restrictions: dict[str, str | None]) -> list[Any]:
-        """
-        Fetch the newest `limit` jobs with `low` <= id < `before` that meet the filter and may contain its text.
-
-        `restrictions` gives the only ids to read in each place. Without a search text, `matcher` is None.
-        """
+    def _fetch_candidates(self, low: int, before: int, limit: int, id_params: dict[str, str | None]) -> list[Any]:
+        """Fetch the newest `limit` jobs with `low` <= id < `before` that meet the filter and may contain its text."""
         filter = self.filter
         matcher = self.matcher
         return scan_sql.CANDIDATES.rows(
@@ -294,8 +291,6 @@ class Scan:
             worker=filter.worker,
             since=filter.since,
             until=filter.until,
-            # With "enqueued" or "failed", a job that entered its state after `until` still matches if it was enqueued, or
-            # first failed, in the period. A bulk cancellation thereby catches a listed job that is in a retry loop.
             or_when=filter.or_when,
             exception=filter.exception,
             name=filter.name,
@@ -314,7 +309,7 @@ class Scan:
             limit=limit,
             max_bytes=MAX_FETCHED_BYTES,  # The result ends early once its payloads and errors add up to this.
             **_where_patterns_apply(matcher.codes if matcher else Codes()),
-            **restrictions,
+            **id_params,
         )
 
 
@@ -327,12 +322,12 @@ def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
     """
     return {
         "plain": [key for key, code in codes.items() if code.declares_no_secrets],
-        "parameters": [_unstored_names(code) for code in codes.values() if code.declares_no_secrets],
+        "parameters": [_names_missing_from_row(code) for code in codes.values() if code.declares_no_secrets],
         "hidden": [key for key, code in codes.items() if not code.importable],
     }
 
 
-def _unstored_names(code: Code) -> str:
+def _names_missing_from_row(code: Code) -> str:
     """Return the searchable names that a job's row may lack: a handler's path, or parameters as "order_id= user= "."""
     return code.handler_path + "".join(f"{name}= " for name in code.parameters)
 
@@ -407,13 +402,13 @@ class _Indexes:
         # The indexes on time help only if the period leaves out many jobs. One that has no start and ends about now, like
         # that of a bulk action, contains nearly every job.
         if self._filter.since or (self._filter.until and self._filter.until < datetime.now(UTC) - ABOUT_NOW):
-            ids |= self._in_period(self._filter.since, self._places)
+            ids |= self._ids_in_period(self._filter.since, self._places)
         return ids
 
     def _add_moved_jobs(self, ids: IdsByPlace, since: datetime) -> None:
         """Add the jobs that have entered a place since its ids were read. The scan may not have met them yet."""
         places = [place for place in INDEXED_BY_TIME if place in ids]
-        arrivals = self._in_period(max(since, self._filter.since or since), places)
+        arrivals = self._ids_in_period(max(since, self._filter.since or since), places)
         for place in places:
             if place not in arrivals:  # Too many have arrived to list them, so scan this place by id.
                 del ids[place]
@@ -441,7 +436,7 @@ class _Indexes:
         ids: list[int] = row.ids
         return ids
 
-    def _in_period(self, since: datetime | None, places: Sequence[str]) -> IdsByPlace:
+    def _ids_in_period(self, since: datetime | None, places: Sequence[str]) -> IdsByPlace:
         """Return the jobs that entered these places between `since` and the filter's end, unless a place has too many."""
         places = [place for place in places if place in INDEXED_BY_TIME]
         if not places:

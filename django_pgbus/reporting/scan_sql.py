@@ -1,16 +1,13 @@
 """
 The read-only statements of the job search in `scan.py`. Each one reads a bounded number of rows.
 
-A job is in one of five tables, called *places*. All job ids come from one sequence, so the primary keys order the jobs
+A job is in one of five tables, its place. All job ids come from one sequence, so the primary keys order the jobs
 across the tables. In each step of a search, `WINDOW` chooses a range of ids, and `CANDIDATES` reads that range from all
 tables in one snapshot, so a job that moves between tables is found once.
 
 The parameter `places` names the tables to read. `line_ids`, `delayed_ids` and so on restrict a table to the ids that
 `IN_PERIOD` or an `OF_*` statement has found in another index; NULL means no restriction. A filter that is not set is passed
 as NULL, '' or an empty array.
-
-A job's `errors` is a JSON array of its failed attempts. Its
-*code* is the task or handler that it runs, which declares the arguments that are secret.
 """
 
 from django_pgbus.postgres import Statement
@@ -223,7 +220,8 @@ _MATCHES_NAME = """(
 
 # --- Preselecting a `job` for a text search -----------------------------------------------------------------
 # Python decides whether a job contains the text, on masked values. The regular expressions in `patterns` only rule out jobs
-# that cannot contain it, and are never applied to a value that may be secret. The caller therefore lists the code it knows:
+# that cannot contain it, and are never applied to a value that may be secret. The caller therefore lists the code (tasks and
+# handlers) that it knows:
 #
 #   plain        the keys of the code that declares nothing sensitive
 #   parameters   for each key in `plain`, that code's parameter names, as in "order_id= user= ", or a handler's path
@@ -271,9 +269,8 @@ _JOB_WITHOUT_CODE_MAY_CONTAIN_TEXT = """
     concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
     ~ ALL (%(patterns)s::text[])
 """
-# A job passes if there is no search text, or if the text is its id, its event's or its encrypted key. `plain` lists the code
-# that declares nothing sensitive, and `hidden` the code that cannot be imported. A job of any other code may have secrets
-# and always passes, because only Python can mask it and then look for the text.
+# A job passes if there is no search text, or if the text is its id, its event's or its encrypted key. A job whose code is
+# neither `plain` nor `hidden` may have secrets and always passes, because only Python can mask and then search it.
 _MAY_CONTAIN_TEXT = f"""
     CASE
         WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true

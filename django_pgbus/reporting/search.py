@@ -1,8 +1,8 @@
 """
 List, count and enumerate the jobs that match a `JobFilter`.
 
-A `Scan` reads the jobs from the highest id down, in *steps*, until it has enough matches or its time runs out. It has then
-*covered* all ids from `scan.before` up, and is `complete` if no job is left. A *cursor* is the id below which to continue.
+A search reads the jobs from the highest id down, until it has enough matches or its time runs out. Its cursor is the id
+below which to continue.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Found:
         stored; show the masked name that its `constraints` give for it.
     cursor: pass it to `find()` to continue.
     scanned: how many jobs this call read. If the page is full, some of them may be beyond the cursor.
-    covered_to: when the oldest covered job was enqueued; None if the search is complete.
+    covered_to: when the oldest searched job was enqueued; None if the search is complete.
     event: the event whose id is the search text, if any. If the first page is cut short, it ends with the jobs of that
         event that the scan has not reached. A later page lists them again.
     """

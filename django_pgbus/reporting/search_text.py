@@ -1,15 +1,9 @@
 """
 Decide whether a job contains the search text.
 
-The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip (*preselect*) jobs by
-their stored JSON, but only if their task or handler declares nothing sensitive and no key is named like a credential.
-All other jobs are fetched and masked,
-whatever the text is. Otherwise the speed of a search could reveal whether the text occurs in a secret.
-
-A *term* is the whole search text or one of its words. Its *readings* are the stored texts that it may stand for, such as a
-value without the quotation marks that a page shows. A job's *parts* are the masked names and values in which to search.
-
-A *pair* is an argument's name with its value. An operator types it as `order_id=42`, or copies `"order_id": 42` from a page.
+The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip jobs by their stored
+JSON, but only if their task or handler declares nothing sensitive and no key is named like a credential. All other jobs are
+fetched and masked, whatever the text is. Otherwise the speed of a search could reveal whether the text occurs in a secret.
 """
 
 from __future__ import annotations
@@ -61,6 +55,7 @@ _WORD: Final = re.compile(r"""(?:[\w.-]+ ?= ?)?(?:"(?:[^"\\]|\\.)+",?(?!\S)|'[^'
 _LAST_CHARACTERS: Final = re.compile(r"[0-9A-Za-z]{1,5}\Z")
 _SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")  # a control character, as pages print it
 
+# An argument's name and value. An operator types it as `order_id=42`, or copies `"order_id": 42` from a page.
 Pair = tuple[str, Any]
 # One part of a job in which to search. An event id stays a UUID, so that a short text is not compared with it.
 Part = str | UUID | Pair
@@ -100,7 +95,7 @@ class Matcher:
 
     def matches(self, job: Any) -> bool:
         """Return whether a row of `scan_sql.CANDIDATES` contains the text."""
-        if job.id == self.id:  # The text is this job's id.
+        if job.id == self.id:
             return True
         code = self.codes.of(job.task, job.topic, job.event_id)
         if self._is_key_of(job, code):
@@ -147,7 +142,7 @@ def _searchable_parts(job: Any, code: Code) -> Iterator[Part]:
     else:
         return  # The secrets are unknown, and the keys and error messages may quote them.
 
-    yield from _keys(job, code, secrets)
+    yield from _masked_keys(job, code, secrets)
     if attempts:
         scrub = Scrubber(secrets)
         for attempt in attempts:
@@ -174,7 +169,7 @@ def _event_id_and_headers(stored_payload: str, payload: MaskedPayload) -> Iterat
         yield UUID(part) if isinstance(part, str) and _UUID.fullmatch(part) else part
 
 
-def _keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[str]:
+def _masked_keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[str]:
     """Yield the keys of the job's limits, the key that it is parked for, and the keys of the messages that it receives."""
     job_constraints = constraints.parse_or_empty(job.constraints)
     names = {rule.label for rule in job_constraints.rules} | {job_constraints.name_of(job.key)}
@@ -218,11 +213,11 @@ class _Term:
     """
 
     def __init__(self, text: str) -> None:
-        readings = _readings(text)
+        variants = _variants_of(text)
         pairs = pairs_in(text)
-        self.pattern = _sql_pattern_of_term(readings, pairs)
-        self._regex = _python_regex(text, readings, has_pairs=bool(pairs))
-        self._pairs = {_folded(name, value) for name, value in pairs.items()}
+        self.pattern = _sql_pattern_of_term(variants, pairs)
+        self._regex = _python_regex(text, variants, has_pairs=bool(pairs))
+        self._pairs = {_casefolded_pair(name, value) for name, value in pairs.items()}
         self._may_be_event_id = len(text) >= MIN_EVENT_ID_PART
 
     def is_in(self, parts: list[Part]) -> bool:
@@ -237,34 +232,34 @@ class _Term:
 
             name, value = part
             if not self._pairs:  # The term may be a part of a pair, such as `order_id=`.
-                if any(map(self._regex.search, _spellings(name, value))):
+                if any(map(self._regex.search, _pair_as_texts(name, value))):
                     return True
             # Compare the name first, so that only the values of those names are converted to text.
             elif any(name.casefold() == missing_name for missing_name, _value in missing_pairs):
-                missing_pairs.discard(_folded(name, value))
+                missing_pairs.discard(_casefolded_pair(name, value))
                 if not missing_pairs:
                     return True
         return False
 
 
-def _readings(text: str) -> list[str]:
+def _variants_of(text: str) -> list[str]:
     """Return the text itself, and the stored texts from which an operator may have copied it."""
-    readings = [text]
+    variants = [text]
 
     # Pages escape control characters, and end a shortened text with an ellipsis.
     unescaped = _SHOWN_ESCAPE.sub(lambda escape: escape[0].encode().decode("unicode_escape"), text.rstrip(ELLIPSIS))
     if not key_problem(unescaped):  # PostgreSQL would reject a NUL, for example.
-        readings.append(unescaped)
+        variants.append(unescaped)
 
-    readings.append(copied_value(text))
+    variants.append(copied_value(text))
     if _UUID_WITHOUT_HYPHENS.fullmatch(text):
-        readings.append(str(UUID(text)))
-    return [reading for reading in dict.fromkeys(readings) if reading]
+        variants.append(str(UUID(text)))
+    return [variant for variant in dict.fromkeys(variants) if variant]
 
 
-def _python_regex(text: str, readings: list[str], *, has_pairs: bool) -> re.Pattern[str]:
+def _python_regex(text: str, variants: list[str], *, has_pairs: bool) -> re.Pattern[str]:
     """
-    Return an expression for any of the readings, in any case.
+    Return an expression for any of the variants, in any case.
 
     A name at the text's start and a value at its end must be whole: "id=42" matches neither "old_id=42" nor "id=425".
     """
@@ -272,8 +267,8 @@ def _python_regex(text: str, readings: list[str], *, has_pairs: bool) -> re.Patt
     ends_with_value = _ENDS_WITH_VALUE.search(text) or (has_pairs and text[-1].isalnum())
     start = _NAME_START if starts_with_name else ""
     end = _VALUE_END if ends_with_value else ""
-    any_reading = "|".join(map(_in_any_case, readings))
-    return re.compile(f"{start}(?:{any_reading}){end}")
+    any_variant = "|".join(map(_in_any_case, variants))
+    return re.compile(f"{start}(?:{any_variant}){end}")
 
 
 def _in_any_case(text: str) -> str:
@@ -288,7 +283,7 @@ def _cases(character: str) -> list[str]:
     return sorted(case for case in cases if len(case) == 1)
 
 
-def _spellings(name: str, value: Any) -> Iterator[str]:
+def _pair_as_texts(name: str, value: Any) -> Iterator[str]:
     """Yield a job's pair as an operator may have seen it: `user=ann` and `user="ann"`."""
     if value is MASK or isinstance(value, (list, dict)):
         yield name
@@ -298,7 +293,7 @@ def _spellings(name: str, value: Any) -> Iterator[str]:
         yield f'{name}="{value}"'
 
 
-def _folded(name: str, value: Any) -> tuple[str, str]:
+def _casefolded_pair(name: str, value: Any) -> tuple[str, str]:
     """Return a pair as lower-case text, for comparing. A value that is nested too deeply to convert counts as ""."""
     try:
         return name.casefold(), _as_text(value).casefold()
@@ -309,9 +304,9 @@ def _folded(name: str, value: Any) -> tuple[str, str]:
 # --- The regular expressions with which PostgreSQL preselects jobs, by their stored JSON --------------------
 
 
-def _sql_pattern_of_term(readings: list[str], pairs: dict[str, Any]) -> str:
+def _sql_pattern_of_term(variants: list[str], pairs: dict[str, Any]) -> str:
     # A positional value is stored without a name, so look for "42" if the text is "=42".
-    alternatives = [_sql_pattern(reading.removeprefix("=") or reading) for reading in readings]
+    alternatives = [_sql_pattern(variant.removeprefix("=") or variant) for variant in variants]
     if pairs:
         name, value = next(iter(pairs.items()))  # A job needs all pairs, so any one of them is enough to preselect.
         alternatives += _sql_patterns_of_pair(name, value)
@@ -366,25 +361,25 @@ def pairs_in(text: str) -> dict[str, Any]:
         name, value = pair.groups()
         if len(value) > 1 and value[0] == value[-1] == "'":  # a string as Python prints it
             return {name: value[1:-1]}
-        decoded = _decoded(value)
+        decoded = _json_or_none(value)
         # A number stays as it was typed, because "19.90" may be a stored Decimal.
         return {name: decoded if isinstance(decoded, (str, list, dict)) else value}
 
     json_object = text if text.startswith("{") else "{" + text + "}"
-    decoded = _decoded(json_object)
+    decoded = _json_or_none(json_object)
     return decoded if isinstance(decoded, dict) else {}
 
 
 def copied_value(text: str) -> str:
     """Return the string or number in a line of a JSON list, such as `"ann",`, or "" for any other text."""
     text = text.removesuffix(",")
-    decoded = _decoded(text)
+    decoded = _json_or_none(text)
     if isinstance(decoded, str):
         return decoded
     return text if isinstance(decoded, (int, float)) else ""
 
 
-def _decoded(text: str) -> Any:
+def _json_or_none(text: str) -> Any:
     """Return the JSON value, or None if `text` is not JSON or the value cannot be sent to PostgreSQL."""
     try:
         value = json.loads(text)

@@ -4,8 +4,8 @@ Find the names under which jobs are stored, given a name that an operator knows.
 A task's jobs are stored under the path that it had at the enqueue. An event handler's jobs are stored under the name that it
 had when the event was published, and a stream handler's under the path that it had when the entry was routed.
 
-The operator's text is only compared with declared names. It is never imported. Each *version* of the code has its own
-declarations: that of this process, and each release that is recorded in the database, which `known.view()` reads.
+The operator's text is only compared with declared names. It is never imported. Each version of the code has its own
+declarations: that of this process, and each release that is recorded in the database.
 """
 
 from __future__ import annotations

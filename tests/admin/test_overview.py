@@ -253,7 +253,7 @@ def test_sections_that_the_user_may_not_view_run_no_query(
 ) -> None:
     asked: list[str] = []
     for name, part in reading.PARTS.items():
-        monkeypatch.setitem(reading.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
+        monkeypatch.setitem(reading.PARTS, name, replace(part, read=lambda name=name: asked.append(name)))
     shown(login("view_blockedexecution"))
     assert asked == ["parked", "code"]
 
@@ -442,7 +442,7 @@ PARTS_WITHOUT_BROKERS = [name for name in reading.PARTS if name not in {"inboxes
 def test_a_failing_section_does_not_affect_the_others(
     part: str, fault: Callable[[], Any], places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(reading.PARTS, part, replace(reading.PARTS[part], ask=fault))
+    monkeypatch.setitem(reading.PARTS, part, replace(reading.PARTS[part], read=fault))
     response = shown(admin_client)
     assert response.context["unread"] == [str(reading.PARTS[part].label)]
     text = response.content.decode()
@@ -463,7 +463,7 @@ def test_a_failing_section_does_not_affect_the_others(
 def test_a_section_that_times_out_shows_a_notice(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=slow))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], read=slow))
     response = shown(admin_client)
     assert response.context["unread"] == ["parked jobs (took too long)"]
     assert cards(admin_client)["ready"]["number"] == "1"
@@ -484,10 +484,10 @@ def test_the_list_of_pages_works_without_the_database(
 def test_an_internal_error_is_logged(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=away))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], read=away))
     shown(admin_client)
     assert not caplog.records
-    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], ask=wrong))
+    monkeypatch.setitem(reading.PARTS, "parked", replace(reading.PARTS["parked"], read=wrong))
     shown(admin_client)
     assert [record.exc_info[0] for record in caplog.records if record.name == "django_pgbus"] == [ValueError]
 

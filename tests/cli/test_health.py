@@ -100,7 +100,7 @@ def test_on_call_watch_a_drain():
         MessageFactory()
     a_row("40 seconds", number=5000)
     a_row("2 seconds", number=100)
-    sweeps.sum_written()
+    sweeps.roll_up_raw_rows()
     (queue,) = document("status")["queues"]
     assert (queue["finished_per_second"], queue["drain_seconds"]) == (10, 2)
     assert " 600 " in pgbus("status").out

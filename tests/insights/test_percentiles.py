@@ -31,7 +31,7 @@ def merge():
     execute(
         "UPDATE pgbus_run_counts SET bucket = date_trunc('day', now()) - interval '2 days' WHERE resolution = 'raw'"
     )
-    for sweep in (sweeps.sum_written, sweeps.sum_minutes, sweeps.sum_ten_minutes):
+    for sweep in (sweeps.roll_up_raw_rows, sweeps.roll_up_minutes, sweeps.roll_up_ten_minutes):
         sweep()
     assert rows("raw") == 0
 

@@ -15,9 +15,9 @@ from tests.support.sessions import execute
 
 pytestmark = [pytest.mark.django_db]
 
-SUMS = [sweeps.sum_written, sweeps.sum_minutes, sweeps.sum_ten_minutes]
-FROM = {sweeps.sum_written: "raw", sweeps.sum_minutes: "minute", sweeps.sum_ten_minutes: "ten_minutes"}
-TO = {sweeps.sum_written: "minute", sweeps.sum_minutes: "ten_minutes", sweeps.sum_ten_minutes: "hour"}
+SUMS = [sweeps.roll_up_raw_rows, sweeps.roll_up_minutes, sweeps.roll_up_ten_minutes]
+FROM = {sweeps.roll_up_raw_rows: "raw", sweeps.roll_up_minutes: "minute", sweeps.roll_up_ten_minutes: "ten_minutes"}
+TO = {sweeps.roll_up_raw_rows: "minute", sweeps.roll_up_minutes: "ten_minutes", sweeps.roll_up_ten_minutes: "hour"}
 SPANS = {"minute": 60, "ten_minutes": 600, "hour": 3600}
 
 
@@ -45,10 +45,10 @@ def test_rolling_up_preserves_the_sums(sweep, limit, monkeypatch):
     scattered(FROM[sweep])
     spans, all_time = in_spans(), in_totals()
     while (number := sweep()) == limit:
-        assert (in_spans(), in_totals()) == (spans, all_time if sweep is sweeps.sum_written else in_totals())
+        assert (in_spans(), in_totals()) == (spans, all_time if sweep is sweeps.roll_up_raw_rows else in_totals())
     assert number < limit
     assert in_spans() == spans
-    if sweep is sweeps.sum_written:
+    if sweep is sweeps.roll_up_raw_rows:
         assert in_totals() == all_time
     assert rows(TO[sweep])
 
@@ -78,7 +78,7 @@ def test_a_rolled_up_row_starts_with_its_span_and_holds_its_runs(sweep):
 
 def test_rolling_up_leaves_one_row_per_span_task_and_queue():
     scattered("raw", days=1)
-    sweeps.sum_written()
+    sweeps.roll_up_raw_rows()
     (most,) = execute(
         "SELECT max(number) FROM (SELECT count(*) AS number FROM pgbus_run_counts WHERE resolution IN ('minute', 'total')"
         " GROUP BY resolution, queue, task, event, CASE resolution WHEN 'minute' THEN bucket END) AS kind"
@@ -89,9 +89,9 @@ def test_rolling_up_leaves_one_row_per_span_task_and_queue():
 @pytest.mark.parametrize(
     ("sweep", "younger", "older"),
     [
-        (sweeps.sum_written, "55 seconds", "2 minutes"),
-        (sweeps.sum_minutes, "2 hours", "2 hours 11 minutes"),
-        (sweeps.sum_ten_minutes, "26 hours", "27 hours 1 minute"),
+        (sweeps.roll_up_raw_rows, "55 seconds", "2 minutes"),
+        (sweeps.roll_up_minutes, "2 hours", "2 hours 11 minutes"),
+        (sweeps.roll_up_ten_minutes, "26 hours", "27 hours 1 minute"),
     ],
     ids=lambda value: getattr(value, "__name__", value),
 )
@@ -126,10 +126,10 @@ def test_only_old_rows_are_deleted(sweep, resolution, younger, older, monkeypatc
 def test_totals_are_one_row_per_task_and_queue_with_its_last_run_time():
     for ago in ("3 hours", "2 hours", "1 hour"):
         a_row(ago)
-    assert sweeps.sum_written() == 3
+    assert sweeps.roll_up_raw_rows() == 3
     a_row("30 minutes")
     (last,) = RunCount.objects.filter(resolution="raw").values_list("bucket", flat=True)
-    assert sweeps.sum_written() == 1
+    assert sweeps.roll_up_raw_rows() == 1
     total = RunCount.objects.get(resolution="total")
     assert (total.succeeded, total.bucket) == (4, last)
 
@@ -138,7 +138,7 @@ def test_totals_of_other_tasks_are_unchanged():
     a_row("1 hour", "total", task="other")
     (before,) = RunCount.objects.values_list("pk", flat=True)
     a_row("1 hour")
-    sweeps.sum_written()
+    sweeps.roll_up_raw_rows()
     assert RunCount.objects.filter(pk=before, task="other").exists()
     assert rows("total") == 2
 

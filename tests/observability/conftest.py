@@ -34,10 +34,10 @@ def mcp_on_test_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     """
 
     @contextmanager
-    def reading() -> Iterator[None]:
+    def read_only_connection() -> Iterator[None]:
         with translation.override(None), transaction.atomic():
             READ_ONLY_SESSION.tuples(milliseconds=str(STATEMENT_TIMEOUT_MS))
             yield
             transaction.set_rollback(True)  # also ends the read-only mode
 
-    monkeypatch.setattr("django_pgbus.observability.mcp.server.reading", reading)
+    monkeypatch.setattr("django_pgbus.observability.mcp.server.read_only_connection", read_only_connection)

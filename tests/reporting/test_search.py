@@ -310,7 +310,7 @@ def test_a_name_matches_topics_and_fetches_no_payload():
     MessageFactory()
     copy = MessageFactory(**rows.event(topic="orders.created"))
     assert ids(name="ORDERS.c") == [copy.pk]
-    (row,) = scan.Scan(JobFilter(name="ORDERS.c"))._candidates(0, stats.MAX_JOB_ID, 9, NO_RESTRICTIONS)
+    (row,) = scan.Scan(JobFilter(name="ORDERS.c"))._fetch_candidates(0, stats.MAX_JOB_ID, 9, NO_RESTRICTIONS)
     assert (row.payload, row.errors) == (None, None)
 
 
@@ -372,7 +372,7 @@ def fetched(searched):
     """Return the ids that PostgreSQL preselects once the tasks are known."""
     running = scan.Scan(JobFilter(text=searched))
     running.run(50, 60)
-    return [row.id for row in running._candidates(0, stats.MAX_JOB_ID, 50, running._restrictions({}, 0))]
+    return [row.id for row in running._fetch_candidates(0, stats.MAX_JOB_ID, 50, running._id_params({}, 0))]
 
 
 @pytest.mark.usefixtures("small_steps")

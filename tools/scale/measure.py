@@ -132,7 +132,7 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
 def _search_steps() -> Iterator[list[int]]:
     """Yield a list that receives the number of queries of each step that a job search takes."""
     steps: list[int] = []
-    step = Scan._step
+    step = Scan._search_next_page
 
     def counted(scan: Scan, wanted: int) -> list[int]:
         before = len(connection.queries_log)
@@ -141,7 +141,7 @@ def _search_steps() -> Iterator[list[int]]:
         finally:
             steps.append(len(connection.queries_log) - before)
 
-    with mock.patch.object(Scan, "_step", counted):
+    with mock.patch.object(Scan, "_search_next_page", counted):
         yield steps
 
 

@@ -53,7 +53,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members
 
-    masked_names = key_masking.names_of(sorted(redriven.refused)) if redriven.refused else {}
+    masked_names = key_masking.key_names_of_jobs(sorted(redriven.refused)) if redriven.refused else {}
     halting_ids = _halting(redriven.refused)
     for id, refusal in redriven.refused.items():
         reason = _describe_refusal(refusal, masked_names)

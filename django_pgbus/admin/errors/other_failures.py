@@ -37,7 +37,7 @@ def breakers_context(page: PgbusAdmin, request: HttpRequest, filter: JobFilter) 
     """
     if not page.url_if_permitted(request, BlockedExecution):
         return {}
-    open_breakers = breakers.failing(filter)
+    open_breakers = breakers.shown_beside_errors(filter)
     locks_url = page.url_if_permitted(request, Semaphore)
     rows = [
         {

@@ -51,7 +51,7 @@ class JobRows:
         self.admin = admin
         self.request = request
         self.page = page
-        self.snapshot = snapshot.with_waits(page.jobs)
+        self.snapshot = snapshot.with_details_of(page.jobs)
         self.search = search
         self.list_url = list_url
         self.workers_url = admin.url_if_permitted(request, Worker)
@@ -174,7 +174,7 @@ def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: Sy
     is_parked_and_due = job.place == stats.PARKED and job.due_at is None
     # A job that merely waits for its turn gets a short text. If its key is stopped, for example by a dead letter, the
     # status's reason explains that and is shown instead.
-    if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stop_of(job):
+    if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stopped_key_of(job):
         return str(texts_for(job.waits_for).before_key)  # The row shows the key after these words.
     if status.reason is job_status.TASK_NOT_FOUND:
         return gettext(

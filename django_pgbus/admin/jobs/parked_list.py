@@ -31,7 +31,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.awaited_code import need_of
-from django_pgbus.reporting.holders import Stuck, describe_holders, longest_first, stuck_for
+from django_pgbus.reporting.holders import StuckLookup, describe_holders, longest_first, stuck_for
 from django_pgbus.reporting.holders_sql import HELD_KEYS
 from django_pgbus.reporting.job_status import SystemSnapshot
 
@@ -51,7 +51,7 @@ class ParkedList:
         self.visible_kinds = {
             kind for kind, permission in VIEW_PERMISSION_BY_KIND.items() if page.has_all(request, permission)
         }
-        self.stuck = Stuck()
+        self.stuck = StuckLookup()
         self.held_keys = self._read_held_keys()
         self.holder_ids = self._read_holder_ids()
         self.holders = describe_holders(list(self.holder_ids.values()), stuck=self.stuck, now=snapshot)

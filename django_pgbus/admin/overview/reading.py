@@ -99,11 +99,11 @@ def _read_long_jobs() -> list[LongJob]:
 # The parts are read in this order: those of the health report, some with another function, and then the overview's own.
 PARTS: Final[dict[str, Part]] = {
     **health.PARTS,
-    "parked": replace(health.PARTS["parked"], ask=partial(read_once, parked)),
-    "code": replace(health.PARTS["code"], ask=_read_awaited_code),
-    "halted": replace(health.PARTS["halted"], ask=_read_halted_keys),
-    "breakers": replace(health.PARTS["breakers"], ask=_read_open_breakers),
-    "alarms": replace(health.PARTS["alarms"], ask=partial(stream_stats.alarms, count_retrying=True)),
+    "parked": replace(health.PARTS["parked"], read=partial(read_once, parked)),
+    "code": replace(health.PARTS["code"], read=_read_awaited_code),
+    "halted": replace(health.PARTS["halted"], read=_read_halted_keys),
+    "breakers": replace(health.PARTS["breakers"], read=_read_open_breakers),
+    "alarms": replace(health.PARTS["alarms"], read=partial(stream_stats.alarms, count_retrying=True)),
     # The health report's part "rates" has already run this query.
     "paces": Part(_("failing queues"), partial(read_once, insights.paces), ("runcount", "queuestate")),
     "long": Part(_("running jobs"), _read_long_jobs, ("message",)),
@@ -154,7 +154,7 @@ def _read_parts(names: Sequence[str]) -> tuple[dict[str, Any], list[str]]:
                 has_begun = True
                 while remaining:
                     name = remaining.popleft()
-                    results[name] = PARTS[name].ask()
+                    results[name] = PARTS[name].read()
         except Exception as error:
             if not isinstance(error, (PageTimeoutError, DatabaseError)):  # Any other error is a bug in pgbus.
                 logger.exception("Failed to load the admin page section %r.", name)

@@ -25,7 +25,7 @@ from django_pgbus.reporting.masking import Contents, listed_contents
 def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], snapshot: SystemSnapshot) -> dict[int, Row]:
     """Return a row for each of these jobs that still exists, by id. The number of queries does not depend on `ids`."""
     jobs = load_jobs(ids)
-    snapshot = snapshot.with_waits(jobs)
+    snapshot = snapshot.with_details_of(jobs)
     # Only users who may view dead letters see their errors.
     dead_letters = (
         [job for job in jobs if job.place == stats.DEAD] if page.url_if_permitted(request, DeadLetter) else []

@@ -83,7 +83,7 @@ def _list_jobs_and_entries(terminal: Terminal, options: Options, limit: int, dea
     filter = read_filter(options, allowed_states=STATES)
     note_time_range(terminal, filter)
     job_scan = _scan_jobs(terminal, filter, read_text(options, "cursor"), deadline)
-    open_breakers = breakers.failing(filter)
+    open_breakers = breakers.shown_beside_errors(filter)
     stream_groups: Sequence[EntryGroup] = []
     are_streams_complete = True
     if not options["cursor"]:  # A cursor continues only the jobs. The first call has listed the streams.

@@ -84,7 +84,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
 
     scan = _scan(terminal, filter, cursor=cursor, limit=limit, deadline=deadline, soonest=soonest)
-    snapshot = job_status.read_snapshot().with_waits(scan.matching_jobs)
+    snapshot = job_status.read_snapshot().with_details_of(scan.matching_jobs)
     document = {
         "jobs": list(_job_documents(scan.matching_jobs, snapshot)),
         "scanned": scan.scanned_count,

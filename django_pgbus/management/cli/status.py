@@ -17,7 +17,7 @@ from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.insights.stats import or_empty, paces
+from django_pgbus.insights.stats import empty_if_unreadable, paces
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.formatting import align_right, duration
@@ -109,8 +109,11 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
     notes += report.notes
 
     # If the database refuses one of these reads, as for a missing privilege, the rest of the status is still shown.
-    queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, or_empty(paces))]
-    group_fields = or_empty(lambda: _fields_of_groups_behind(workers)) or {"groups": None, "more_groups": False}
+    queues = [_queue_document(view) for view in queue_views(report.queues or (), workers, empty_if_unreadable(paces))]
+    group_fields = empty_if_unreadable(lambda: _fields_of_groups_behind(workers)) or {
+        "groups": None,
+        "more_groups": False,
+    }
     return {
         "now": now,
         "health": report.status.value,

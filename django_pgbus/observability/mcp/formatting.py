@@ -17,22 +17,22 @@ class Refused(Exception):
     """Raised when a tool call cannot be answered. The message is returned to the MCP client."""
 
 
-def utc(at: datetime | None) -> datetime | None:
+def utc_or_none(at: datetime | None) -> datetime | None:
     """Convert an optional timestamp to UTC, regardless of USE_TZ."""
-    return None if at is None else known_utc(at)
+    return None if at is None else utc(at)
 
 
-def known_utc(at: datetime) -> datetime:
+def utc(at: datetime) -> datetime:
     """Convert a timestamp to UTC. A naive timestamp is taken to be in the current time zone."""
     return aware(at).astimezone(UTC)
 
 
 def format_timestamp(at: datetime) -> str:
     """Format a timestamp in UTC, to the second, for use in a sentence."""
-    return f"{known_utc(at):%Y-%m-%d %H:%M:%S} UTC"
+    return f"{utc(at):%Y-%m-%d %H:%M:%S} UTC"
 
 
-def name(text: str) -> str:
+def safe_name(text: str) -> str:
     """Return a name or key, truncated if it is unreasonably long."""
     return safe_text(text, MAX_NAME_CHARACTERS)
 

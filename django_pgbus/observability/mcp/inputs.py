@@ -44,7 +44,7 @@ IncludePayload = Annotated[
 ]
 
 
-def known_id(argument: Any, argument_name: str = "job id") -> int:
+def parse_id_or_refuse(argument: Any, argument_name: str = "job id") -> int:
     """Return an id as an integer, or raise `Refused` if it is invalid."""
     id = parsed_id(argument)
     if id is None:
@@ -52,14 +52,14 @@ def known_id(argument: Any, argument_name: str = "job id") -> int:
     return id
 
 
-def before_of(before: Any) -> int:
+def upper_id_limit(before: Any) -> int:
     """Return the exclusive upper limit of the ids on a page, given the `before` argument."""
     if before is None:  # This is the first page.
         return MAX_ID
-    return known_id(before, "`before` (pass `next` from the previous response)")
+    return parse_id_or_refuse(before, "`before` (pass `next` from the previous response)")
 
 
-def parsed(parse: Callable[[str], T], argument: str, refusal: str) -> T:
+def parse_or_refuse(parse: Callable[[str], T], argument: str, refusal: str) -> T:
     """
     Return `parse(argument)`, or raise `Refused` with the text `refusal`.
 

@@ -47,4 +47,4 @@ def text(masked: str, *, show: bool) -> str:
 
 def exception_class(recorded: Any) -> str:
     """Return the stored dotted path of an exception class, or an empty string if the value is not such a path."""
-    return formatting.name(masking.exception_class(recorded))
+    return formatting.safe_name(masking.exception_class(recorded))

@@ -82,7 +82,7 @@ def answer(name: str, raw_arguments: dict[str, Any] | None) -> CallToolResult:
         raise MCPError(INVALID_PARAMS, f"There is no such tool. Available tools: {', '.join(TOOLS)}.")
     try:
         arguments = tool.arguments(raw_arguments or {})
-        with _call_slot(), reading():
+        with _call_slot(), read_only_connection():
             result = tool.call(arguments)
     except Refused as refusal:
         return _error_response(str(refusal))
@@ -152,7 +152,7 @@ CONNECT_TIMEOUT_SECONDS: Final = 5
 
 
 @contextmanager
-def reading() -> Iterator[None]:
+def read_only_connection() -> Iterator[None]:
     """Run the block in a read-only transaction on a new connection, with translations turned off."""
     alias = database()
     previous_connection = connections[alias]

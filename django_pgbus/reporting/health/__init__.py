@@ -2,7 +2,7 @@
 Find what needs an operator's attention, and summarize it as OK, DEGRADED or STALLED.
 
 This is the only list of problems: `pgbus status`, the doctor, the MCP server and the admin's overview all read `PARTS` and
-show what `find_problems()` makes of them. The overview leaves out the parts and problems whose pages the user may not view.
+show what `find_problems()` makes of them.
 
     parts.py      lists the statistics that are read
     report.py     reads them, and collects the problems of all subjects

@@ -1,9 +1,4 @@
-"""
-The problems of the database itself: transactions that stay open, and dead rows that vacuum has not removed.
-
-The `page` of these problems is "database", a section of the admin's overview. Their `where` names the table or
-transaction, so that `pgbus_doctor` does not report it twice.
-"""
+"""The problems of the database itself: transactions that stay open, and dead rows that vacuum has not removed."""
 
 from __future__ import annotations
 
@@ -93,7 +88,6 @@ def has_many_dead_rows(table: TableStats) -> bool:
 def vacuum_problems(hot_tables: Sequence[TableStats], rates_by_queue: Mapping[str, float]) -> Iterator[Problem]:
     """Yield a problem for each table whose dead rows autovacuum should have removed."""
     # Autovacuum takes a minute to notice a burst, so allow the dead rows that the current rate of runs leaves.
-    # `rates_by_queue` holds runs per second, and `table.vacuumed` the seconds since the last vacuum, if there was one.
     runs_per_second = sum(rates_by_queue.values())
     expected_dead_rows = DEAD_ROWS_PER_RUN * runs_per_second * MAX_UNVACUUMED_SECONDS
     for table in hot_tables:

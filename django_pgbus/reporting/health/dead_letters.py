@@ -1,9 +1,4 @@
-"""
-The problems of tasks that have dead letters. A *recent* dead letter is one from the last hour.
-
-Counting stops at a cap. A `Count` whose `more` is set is only a lower bound, and is shown as "10,000+". A problem links
-to the admin page of the model `page`, with `query` appended to its URL, or with `retry` appended for the retry button.
-"""
+"""The problems of tasks that have dead letters."""
 
 from __future__ import annotations
 
@@ -32,7 +27,7 @@ ERROR_SAMPLE_ROWS: Final = 100  # Only a task's newest dead letters are read to 
 class DeadTask(DeadLetters):
     """The dead letters of one task. Only a few tasks are listed, so each also carries the counts of all tasks."""
 
-    recent: Count
+    recent: Count  # from the last hour
     count_of_all_tasks: Count
     recent_of_all_tasks: Count
 
@@ -45,8 +40,7 @@ def dead_tasks(within: timedelta | None = None) -> list[DeadTask]:
         return []
 
     cap = queue_stats.MAX_COUNT
-    # Read the newest `reach` dead letters, and return at most `limit` tasks. One row above the cap shows that there are
-    # more.
+    # One row above the cap shows that there are more.
     rows = DEAD_TASKS.rows(within=within, reach=cap + 1, sample=ERROR_SAMPLE_ROWS, limit=MAX_LISTED_NAMES)
     return [_dead_task(row, cap) for row in rows]
 

@@ -1,11 +1,4 @@
-"""
-The problems of inboxes: no worker reads one, its broker cannot be used, or it may have missed messages.
-
-An inbox can miss messages in two ways. `dropped` counts those that the broker may have deleted before the inbox read
-them. `lost` means that the broker has lost an unknown number. Both cover the last day.
-
-A problem's `page` names the admin page that deals with it, by its model. Its `where` names the object that it is about.
-"""
+"""The problems of inboxes: no worker reads one, its broker cannot be used, or it may have missed messages."""
 
 from __future__ import annotations
 
@@ -31,7 +24,7 @@ def problems(inbox: InboxStats) -> Iterator[Problem]:
         action = gettext("Check the broker, and the workers' network and credentials.")
         yield _inbox_problem(inbox, code="failing_inbox", cause=cause, action=action)
 
-    if inbox.lost or inbox.dropped:
+    if inbox.lost or inbox.dropped:  # Both cover the last day.
         # If the broker has lost data, and not just deleted old messages, the cause already includes the advice.
         action = "" if inbox.lost else gettext("If something is missing, rewind the sending relays.")
         yield _inbox_problem(inbox, code="dropped_messages", cause=dropped_text(inbox), action=action)

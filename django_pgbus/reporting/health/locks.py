@@ -1,11 +1,4 @@
-"""
-The problems of keys whose parked jobs do not move: halted keys, stuck locks and open circuit breakers.
-
-The admin shows them under Locks, which is the page of the model "semaphore". Its section "#stopped" lists the halted keys
-and the open breakers.
-
-A lock is *stuck* if its jobs have been parked for `STUCK_AFTER`, and it has not passed to another job in that time.
-"""
+"""The problems of keys whose parked jobs do not move: halted keys, stuck locks and open circuit breakers."""
 
 from __future__ import annotations
 
@@ -24,9 +17,10 @@ from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
 from django_pgbus.reporting.health.problem import Problem, search_query
 from django_pgbus.reporting.health.wording import CODE_ERRORS, MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age, list_names
 from django_pgbus.reporting.holders_sql import STUCK_KEYS
-from django_pgbus.reporting.key_masking import names_of
+from django_pgbus.reporting.key_masking import key_names_of_jobs
 from django_pgbus.tasks.secret_keys import ListedKey
 
+# A lock is stuck if its jobs have been parked this long, and it has not passed to another job in that time.
 STUCK_AFTER: Final = timedelta(minutes=15)
 MAX_STUCK_KEYS: Final = MAX_LISTED_NAMES
 MAX_SCANNED_LOCKS: Final = 20_000
@@ -53,14 +47,12 @@ class HaltedKeys:
 
 def stuck_keys() -> list[StuckKey]:
     """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
-    # A row's `waits_for` is "semaphore" for a concurrency key, and "key" for a uniqueness key. `holder` is the id of a
-    # job that has the key, and `waiter` that of a job parked behind it. `reach` limits how many locks are examined.
     all_rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_SCANNED_LOCKS)
     rows = all_rows[:MAX_STUCK_KEYS]
 
     # A key's name may contain a secret, which only the arguments of its jobs reveal. A uniqueness key has no `holder`.
     job_ids = [job_id for row in rows for job_id in (row.holder, row.waiter) if job_id]
-    masked_names = names_of(job_ids)
+    masked_names = key_names_of_jobs(job_ids)
     held_by_sync_jobs = forcing.keys_that_need_force([row.key for row in rows])
     return [
         StuckKey(
@@ -80,7 +72,6 @@ def stuck_key_problems(keys: Sequence[StuckKey]) -> Iterator[Problem]:
     for key in keys:
         cause = gettext("Jobs have been parked behind this lock for %(age)s, and it has not been released.")
         cause %= {"age": age(key.seconds)}
-        # Cancelling does not interrupt a running sync job, so the advice then explains how to force it.
         if key.needs_force:
             action = gettext("See where its holder waits.") + f" {forcing.ADVICE}"
         else:
@@ -105,7 +96,7 @@ def halted_keys(total: Count) -> HaltedKeys:
     if not total:
         return HaltedKeys([], total)
     keys = [key for key in stopped_keys(None, MAX_LISTED_NAMES) if key.job]  # The others are paused.
-    masked_names = names_of([key.job for key in keys if key.job])
+    masked_names = key_names_of_jobs([key.job for key in keys if key.job])
     listed = [replace(key, name=masked_names.get(key.key, key.name)) for key in keys]
     return HaltedKeys(listed, total, halting_tasks() if total.number > MAX_LISTED_NAMES else None)
 
@@ -152,7 +143,7 @@ def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
     """Yield a problem for each of the first open breakers, and one with their number if there are more."""
     for breaker in breakers.listed[:MAX_LISTED_NAMES]:
         cause = _describe_breaker(breaker)
-        action = _repair_of_breakers([breaker])
+        action = _advice_for_breakers([breaker])
         yield Problem.about(
             [breaker.label], code="open_breaker", cause=cause, action=action, page="semaphore", query="#stopped"
         )
@@ -165,13 +156,13 @@ def breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
             code="open_breaker",
             subject=gettext("Locks"),
             cause=cause,
-            action=_repair_of_breakers(breakers.listed),
+            action=_advice_for_breakers(breakers.listed),
             page="semaphore",
             query="#stopped",
         )
 
 
-def _repair_of_breakers(breakers: Sequence[OpenBreaker]) -> str:
+def _advice_for_breakers(breakers: Sequence[OpenBreaker]) -> str:
     if all((breaker.exception or "").rpartition(".")[2] in CODE_ERRORS for breaker in breakers):
         return gettext("Deploy a fix. The jobs then continue by themselves.")
     return gettext("Restore the service. The jobs then continue by themselves.")
@@ -190,8 +181,6 @@ def _describe_breaker(breaker: OpenBreaker) -> str:
         task = breaker.task[:MAX_NAME_CHARACTERS]
         description += " " + gettext("It was opened by %(error)s in %(task)s.") % {"error": error, "task": task}
 
-    # A job's failures use no attempts until its waits add up to `excused_for` seconds. That is a multiple of the
-    # breaker's longest wait, and is None if that wait is unknown.
     if breaker.excused_for:
         warning = gettext(
             "Failures during the outage use no attempts, but a job that keeps failing for more than %(age)s "

@@ -3,8 +3,6 @@ The problems of jobs whose code is missing.
 
 A worker parks a job if it lacks the job's code, or a feature of pgbus that the job requires. Both kinds of parked job have
 `waits_for` "feature". Jobs that no worker has parked are found by importing their tasks here.
-
-A problem's `page` names an admin page by its model: "blockedexecution" is Parked jobs, and "message" is Jobs.
 """
 
 from __future__ import annotations
@@ -35,7 +33,6 @@ def unknown_tasks() -> list[str]:
     paths = []
     for row in sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)[:MAX_TASK_PATHS]:
         try:
-            # The topic tells whether the path should be a task, an event handler or a stream handler.
             load_path(row.task, kind_of(row.topic))
         except (Exception, SystemExit):  # Importing a user's module can raise anything.
             paths.append(row.task)
@@ -67,7 +64,6 @@ def problems(
 
 
 def _awaited_code_problem(code: AwaitedCode) -> Problem:
-    # `until` is when the jobs stop waiting. It is None while a running release has the code, so nothing needs deploying.
     is_deployed = code.until is None
     return Problem(
         code="awaited_code",

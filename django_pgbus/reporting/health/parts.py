@@ -1,9 +1,4 @@
-"""
-The statistics from which the problems are found. Each is a *part*, which is read, and may fail, on its own.
-
-A `Part` has a label and a function that reads it. The admin reads it only for a user who may view one of the models in
-its `pages`.
-"""
+"""The statistics from which the problems are found. Each part is read, and may fail, on its own."""
 
 from __future__ import annotations
 
@@ -41,7 +36,7 @@ class Part:
     """One statistic. The admin reads it only for a user who may view one of the models named in `pages`."""
 
     label: Text  # as in "The queues could not be read"
-    ask: Callable[[], Any]
+    read: Callable[[], Any]
     pages: tuple[str, ...]
 
 

@@ -1,12 +1,4 @@
-"""
-The problems of queues: jobs that no worker serves, that wait too long, or that wait in a paused queue.
-
-A problem's `page` names an admin page by its model, such as "queuestate" for Queues.
-
-A queue's `ready`, `delayed` and `running` count its jobs, and `oldest_ready` is the seconds for which the oldest ready
-job has waited. A queue is *overdue* if a delayed job became due over a minute ago, and no worker has moved it into the
-queue.
-"""
+"""The problems of queues: jobs that no worker serves, that wait too long, or that wait in a paused queue."""
 
 from __future__ import annotations
 
@@ -27,7 +19,7 @@ from django_pgbus.worker.stats import WorkerStats, serving
 
 MAX_WAIT_SECONDS_IF_WORKERS_IDLE: Final = 60.0
 MAX_WAIT_SECONDS_IF_WORKERS_BUSY: Final = 300.0
-MAX_OVERDUE_SECONDS: Final = 60.0
+MAX_OVERDUE_SECONDS: Final = 60.0  # for a delayed job that is due, but that no worker has moved into its queue
 
 
 def service_problems(

@@ -18,7 +18,7 @@ def skipped() -> list[Lookalike]:
 
 
 def problems(skipped: Sequence[Lookalike]) -> Iterator[Problem]:
-    """Yield one problem for each."""
+    """Yield a problem for each skipped declaration, which says how to confirm or deny the rename."""
     for lookalike in skipped:
         names = {"old": escaped(lookalike.old), "option": escaped(lookalike.option)}
         cause = gettext("Workers skip it, because it looks like %(old)s under a new name and would repeat work.")

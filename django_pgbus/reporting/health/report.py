@@ -4,8 +4,6 @@ Read the statistics, collect the problems of all subjects, and summarize them as
 STALLED means that jobs are waiting and no worker can be expected to run them. DEGRADED means that jobs are being run,
 but something needs an operator's attention now or soon. A backlog alone is not STALLED: the jobs may have just been
 enqueued, or all workers may be busy.
-
-Each statistic is a *part*, which is read on its own. `Readings` holds their results, with None for one that was not read.
 """
 
 from __future__ import annotations
@@ -102,10 +100,9 @@ def health_report(dead_within: timedelta | None = None) -> HealthReport:
     letter is still reported.
     """
     parts = dict(PARTS)
-    # Make the two parts that count dead letters read only the newer ones: "dead" for jobs, and "alarms" for streams.
     if dead_within is not None:
-        parts["dead"] = replace(parts["dead"], ask=lambda: dead_letters.dead_tasks(dead_within))
-        parts["alarms"] = replace(parts["alarms"], ask=lambda: stream_stats.alarms(dead_within))
+        parts["dead"] = replace(parts["dead"], read=lambda: dead_letters.dead_tasks(dead_within))
+        parts["alarms"] = replace(parts["alarms"], read=lambda: stream_stats.alarms(dead_within))
     readings, failed_parts = _read(parts)
 
     # `override()` is not used as a decorator, because all threads would then share its record of the previous language.
@@ -136,7 +133,7 @@ def _read(parts: Mapping[str, Part]) -> tuple[Readings, list[FailedPart]]:
             try:
                 # A savepoint, so that the caller's transaction survives a failure.
                 with transaction.atomic(using=conf.database()):
-                    results[name] = part.ask()
+                    results[name] = part.read()
             except DatabaseError as error:
                 if is_connection_loss(error):  # The other parts would fail too.
                     raise

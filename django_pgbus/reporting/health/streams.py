@@ -1,12 +1,4 @@
-"""
-The problems of the consumer groups of streams, including relays. A group is named "stream/group".
-
-The admin shows them under Streams, which is the page of the model "streamlog".
-
-A problem's `query` is appended to the URL of that page, and so is `retry` for its retry button. `Alarms` lists the groups
-that are in trouble, by the kind of trouble. A group *backs off* when it waits before it calls its handler again, as after
-`TryLater`.
-"""
+"""The problems of the consumer groups of streams, including relays. A group is named "stream/group"."""
 
 from __future__ import annotations
 
@@ -22,10 +14,10 @@ from django_pgbus.reporting.health.dead_letters import describe_dead_letters
 from django_pgbus.reporting.health.problem import Problem
 from django_pgbus.reporting.health.wording import MAX_LISTED_NAMES, age
 from django_pgbus.reporting.streams import (
+    advice_for_halted_keys,
     describe_halted_keys,
     describe_key_failure,
     describe_stall,
-    repair_of_halted_keys,
 )
 from django_pgbus.streams.stalls import Stall, StallCause
 from django_pgbus.streams.stats import Alarms, DeadGroup, HaltedKeys, KeyFailure, Section
@@ -94,7 +86,7 @@ def _key_failure_problem(failure: KeyFailure) -> Problem:
         cause=describe_key_failure(failure, age),
         action=gettext("Correct the function, or return None for an entry that needs no order."),
         page="streamlog",
-        query=_page_of_group(failure.stream_id, failure.group) + "#groups",
+        query=_group_url(failure.stream_id, failure.group) + "#groups",
     )
 
 
@@ -105,10 +97,10 @@ def _halted_key_problems(groups: Sequence[HaltedKeys]) -> Iterator[Problem]:
             [halted.name],
             code="halted_entry_keys",
             cause=describe_halted_keys(halted),
-            action=repair_of_halted_keys(halted),
+            action=advice_for_halted_keys(halted),
             page="streamlog",
-            query=_page_of_group(halted.stream_id, halted.group) + "#failed",
-            retry=_retry_of_group(halted.stream_id, halted.group),
+            query=_group_url(halted.stream_id, halted.group) + "#failed",
+            retry=_retry_url(halted.stream_id, halted.group),
         )
 
     if other_groups := groups[MAX_LISTED_NAMES:]:
@@ -128,8 +120,8 @@ def _dead_letter_problems(groups: Sequence[DeadGroup]) -> Iterator[Problem]:
             cause=describe_dead_letters(group.count, group.exception, is_mixed=group.is_mixed),
             action=action,
             page="streamlog",
-            query=_page_of_group(group.stream_id, group.group) + "#failed",
-            retry=_retry_of_group(group.stream_id, group.group),
+            query=_group_url(group.stream_id, group.group) + "#failed",
+            retry=_retry_url(group.stream_id, group.group),
         )
 
     if other_groups := groups[MAX_LISTED_NAMES:]:
@@ -139,22 +131,22 @@ def _dead_letter_problems(groups: Sequence[DeadGroup]) -> Iterator[Problem]:
 
 
 def _stall_problem(stall: Stall) -> Problem:
-    query = _page_of_group(stall.stream_id, stall.group)
+    query = _group_url(stall.stream_id, stall.group)
     if stall.entry:  # A failing entry has stalled the group, so start the list of failed entries at that one.
         query += f"&from={Section.RETRYING}-{stall.entry.position}#failed"
     else:
         query += "#groups"
 
-    # `age` is the function that formats durations. The description includes the advice, so the problem has no action.
+    # The description includes the advice, so the problem has no action.
     cause = describe_stall(stall, age)
     return Problem.about([stall.name], code="stalled_group", cause=cause, action="", page="streamlog", query=query)
 
 
-def _retry_of_group(stream_id: int, group: str) -> str:
+def _retry_url(stream_id: int, group: str) -> str:
     """Return the URL of the page that retries a group's dead letters, relative to the list of streams."""
     return "redrive_dead/?" + urlencode({"stream": stream_id, "group": group})
 
 
-def _page_of_group(stream_id: int, group: str) -> str:
+def _group_url(stream_id: int, group: str) -> str:
     """Return the URL of a stream's page that shows only this group, relative to the list of streams."""
     return f"{stream_id}/change/?{urlencode({'group': group})}"

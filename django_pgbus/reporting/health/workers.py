@@ -1,8 +1,4 @@
-"""
-The problems of worker processes: missing heartbeats or notifications, shortages, and the lack of a dispatcher.
-
-A worker is *gone* once it has long been unresponsive and holds no work. The `page` "worker" is the admin's Workers page.
-"""
+"""The problems of worker processes: missing heartbeats or notifications, shortages, and the lack of a dispatcher."""
 
 from __future__ import annotations
 
@@ -48,7 +44,7 @@ def problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
 
 
 def _heartbeat_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
-    # A worker that is gone needs no attention, and gets only a note.
+    # A worker that has long been unresponsive and holds no work is gone, and gets only a note.
     unresponsive = [worker for worker in workers if worker.health is Health.SILENT and not worker.is_gone]
     if not unresponsive:
         return

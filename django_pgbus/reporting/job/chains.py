@@ -1,8 +1,7 @@
 """
-Show the chain that a job belongs to. Each task of a chain is a *link*, which is enqueued when the previous one succeeds.
+Show the chain that a job belongs to.
 
-A job's payload stores the ids of all links, but the tasks and arguments only of those after it. A *member* is a row of
-`STORED_LINKS`: the `id`, `task` and `state` of a job of the chain, or of a Celery canvas, that exists in a table.
+A job's payload stores the ids of all links, but the tasks and arguments only of those after it.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ class ShownLink:
 
 
 def read_members(ids: Sequence[int]) -> list[Any]:
-    """Return the members with these ids. A link that has not been enqueued, or whose job was deleted, has none."""
+    """Return the `id`, `task` and `state` of these jobs of a chain or Celery canvas, if they are stored."""
     return STORED_LINKS.rows(ids=list(ids)) if ids else []
 
 

@@ -1,4 +1,4 @@
-"""Show a published event, masked. It is stored only in its *copies*, which are the jobs that deliver it to its handlers."""
+"""Show a published event, masked. It is stored only in its copies, the jobs that deliver it to its handlers."""
 
 from __future__ import annotations
 

@@ -3,8 +3,6 @@ Read and mask the steps of a workflow.
 
 A job's secrets are its sensitive arguments and the values of the steps that `sensitive` lists as "step:NAME". They are
 removed from every name, key and value of a step. If they are unknown, which None stands for, all of these are hidden.
-
-A *page* is up to `PAGE_SIZE` consecutive steps. A step is *awaited* if the job is suspended in it.
 """
 
 from __future__ import annotations

@@ -4,12 +4,6 @@ The masked view of one job, which the admin, the command line and the MCP tools 
 A job's secrets are its sensitive arguments and the values of the workflow steps that `sensitive` lists as "step:NAME".
 They are removed from its result and from every name, key and value of a step. If the secrets cannot be determined, all
 of these are hidden. `masking.py` has the rules for the payload and the errors.
-
-A *foreign* job was sent by another library, such as Celery, which may have its own id for it and store its result.
-A *canvas* is a Celery chain or group, and the jobs of a chain or canvas are its *members*.
-
-`JobView` inherits from `Contents`: `code` is the job's task or handler, `secrets` are the values of its sensitive arguments
-(None if unknown), `hidden` says that its payload cannot be shown, and `text()` removes the secrets from a text.
 """
 
 from __future__ import annotations
@@ -68,7 +62,7 @@ class JobView(Contents):
     @cached_property
     def snapshot(self) -> SystemSnapshot:
         """Return the pauses and workers that the job's status depends on."""
-        return job_status.read_snapshot().with_waits([self.job])
+        return job_status.read_snapshot().with_details_of([self.job])
 
     @property
     def status(self) -> DisplayStatus:
@@ -86,13 +80,13 @@ class JobView(Contents):
         """Return the id that the job has in the library that sent it, or that its event's publisher gave, if any."""
         if self.code.kind == "handler":
             return publishers_id(self.job.payload, self.secrets)
-        foreign_job = external.describe(self.job.payload)
-        return foreign_job.id if foreign_job else None
+        external_job = external.describe(self.job.payload)
+        return external_job.id if external_job else None
 
     @cached_property
     def _canvas_jobs(self) -> list[int]:
-        foreign_job = external.describe(self.job.payload)
-        return external.canvas_jobs(foreign_job.id, *foreign_job.canvas_ids) if foreign_job else []
+        external_job = external.describe(self.job.payload)
+        return external.canvas_jobs(external_job.id, *external_job.canvas_ids) if external_job else []
 
     @cached_property
     def canvas(self) -> list[int]:

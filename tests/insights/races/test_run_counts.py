@@ -28,7 +28,7 @@ def test_a_flush_beside_a_sweep_waits_for_nothing_and_is_not_lost():
     a_row("5 minutes", task="a", number=3)
     with sessions(2) as (sweeper, worker):
         sweeper.open()
-        assert sweeper.do(sweeps.sum_written) == 1
+        assert sweeper.do(sweeps.roll_up_raw_rows) == 1
         assert worker.begin(write, "a", "b").result(TIMEOUT_SECONDS) == 2
         assert total() == {"a": 4, "b": 1}
         sweeper.commit()
@@ -42,7 +42,7 @@ def test_a_reader_sees_each_run_once_before_and_after_the_commit():
     spans, all_time = in_spans(), in_totals()
     with sessions() as sweeper:
         sweeper.open()
-        assert sweeper.do(sweeps.sum_written) == 4
+        assert sweeper.do(sweeps.roll_up_raw_rows) == 4
         assert (in_spans(), in_totals(), total()) == (spans, all_time, {"t": 20})
         sweeper.commit()
     assert (in_spans(), in_totals(), total()) == (spans, all_time, {"t": 20})
@@ -57,27 +57,27 @@ def test_two_sweeps_at_once_count_nothing_twice(ends, monkeypatch):
         a_row(f"{n + 2} minutes", number=1)
     with sessions(2) as (one, other):
         one.open()
-        assert one.do(sweeps.sum_written) == 3
+        assert one.do(sweeps.roll_up_raw_rows) == 3
         other.open()
-        assert other.begin(sweeps.sum_written).result(TIMEOUT_SECONDS) == 3
-        assert other.do(sweeps.sum_written) == 0
+        assert other.begin(sweeps.roll_up_raw_rows).result(TIMEOUT_SECONDS) == 3
+        assert other.do(sweeps.roll_up_raw_rows) == 0
         assert total() == {"t": 106}
         getattr(one, ends)()
         assert total() == {"t": 106}
         other.commit()
     assert total() == {"t": 106}
     assert overall(Window.HOUR).succeeded == 6
-    while sweeps.sum_written():
+    while sweeps.roll_up_raw_rows():
         pass
     a_row("2 minutes")
-    assert (sweeps.sum_written(), total(), rows("total")) == (1, {"t": 107}, 1)
+    assert (sweeps.roll_up_raw_rows(), total(), rows("total")) == (1, {"t": 107}, 1)
 
 
 def test_two_sweeps_of_the_same_rows_take_them_once():
     for n in range(6):
         a_row(f"{n + 2} minutes")
     with sessions(2) as (one, other):
-        counts = [session.begin(sweeps.sum_written) for session in (one, other)]
+        counts = [session.begin(sweeps.roll_up_raw_rows) for session in (one, other)]
         assert sum(count.result(TIMEOUT_SECONDS) for count in counts) == 6
     assert (total(), overall(Window.HOUR).succeeded) == ({"t": 6}, 6)
 

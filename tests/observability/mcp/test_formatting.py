@@ -13,12 +13,12 @@ from django_pgbus.queues.stats import Count
 
 def test_times_are_utc_whatever_they_were(settings: Any) -> None:
     there = datetime(2026, 7, 1, 14, 30, tzinfo=timezone(timedelta(hours=2)))
-    assert formatting.known_utc(there) == datetime(2026, 7, 1, 12, 30, tzinfo=UTC)
+    assert formatting.utc(there) == datetime(2026, 7, 1, 12, 30, tzinfo=UTC)
     assert formatting.format_timestamp(there) == "2026-07-01 12:30:00 UTC"
     settings.TIME_ZONE = "Europe/Madrid"
     settings.USE_TZ = False  # what the database gives has no time zone then
     assert formatting.format_timestamp(datetime(2026, 7, 1, 14, 30)) == "2026-07-01 12:30:00 UTC"
-    assert formatting.utc(None) is None
+    assert formatting.utc_or_none(None) is None
 
 
 @pytest.mark.parametrize(

@@ -42,7 +42,7 @@ def nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     def no(*args: Any, **options: Any) -> Any:
         raise AssertionError("it was asked")
 
-    monkeypatch.setattr(server, "reading", no)
+    monkeypatch.setattr(server, "read_only_connection", no)
 
 
 @pytest.mark.parametrize("id", IDS, ids=repr)

@@ -11,7 +11,7 @@ from django.db import DatabaseError, InternalError, OperationalError, connection
 
 from django_pgbus.models import Message
 from django_pgbus.observability.mcp import server
-from django_pgbus.observability.mcp.server import reading
+from django_pgbus.observability.mcp.server import read_only_connection
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
@@ -52,7 +52,7 @@ def turns_it_off_and_writes() -> None:
 )
 def test_postgresql_refuses_writes(attempt: Callable[[], None]) -> None:
     MessageFactory()
-    with pytest.raises(DatabaseError) as refused, reading():
+    with pytest.raises(DatabaseError) as refused, read_only_connection():
         attempt()
     # 25001: it cannot be turned off once anything was asked
     assert sqlstate(refused.value) in {READ_ONLY_TRANSACTION, "25001"}
@@ -87,13 +87,13 @@ def sessions() -> int:
 def test_a_tool_uses_a_dedicated_connection_and_closes_it() -> None:
     until(lambda: sessions() == 0)  # The backend of an earlier test's connection may still be exiting.
     mine = connections["default"]
-    with reading():
+    with read_only_connection():
         assert connections["default"] is not mine
         assert sessions() == 1
         assert execute("SELECT current_setting('application_name')") == [("pgbus mcp",)]
     assert connections["default"] is mine
     until(lambda: sessions() == 0)
-    with pytest.raises(ZeroDivisionError), reading():
+    with pytest.raises(ZeroDivisionError), read_only_connection():
         _ = 1 / 0
     assert connections["default"] is mine
     until(lambda: sessions() == 0)

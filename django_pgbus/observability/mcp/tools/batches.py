@@ -51,8 +51,8 @@ def pgbus_batches(
 ) -> Batches:
     """List batches with their job counts. Pass `id` to get one batch and the states of its unfinished jobs."""
     if id is None:
-        return _page(inputs.before_of(before), limit)
-    return Batches(batches=[_one_batch(inputs.known_id(id, "batch id"))], next=None)
+        return _page(inputs.upper_id_limit(before), limit)
+    return Batches(batches=[_one_batch(inputs.parse_id_or_refuse(id, "batch id"))], next=None)
 
 
 def _page(before: int, limit: int) -> Batches:
@@ -79,10 +79,10 @@ def _one_batch(id: int) -> BatchInfo:
 def _batch_info(summary: BatchSummary, progress: BatchStats, places: Places | None) -> BatchInfo:
     return BatchInfo(
         id=summary.id,
-        description=formatting.name(summary.description),
-        opened_at=formatting.known_utc(summary.created_at),
-        finished_at=formatting.utc(summary.finished_at),
-        key=formatting.name(summary.key),
+        description=formatting.safe_name(summary.description),
+        opened_at=formatting.utc(summary.created_at),
+        finished_at=formatting.utc_or_none(summary.finished_at),
+        key=formatting.safe_name(summary.key),
         total=progress.total,
         succeeded=progress.succeeded,
         failed=progress.failed,

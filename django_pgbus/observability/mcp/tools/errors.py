@@ -103,16 +103,16 @@ def pgbus_errors(
     show_message = payloads.may_show(include_payload)
     report = errors.error_groups(filter, cursor=cursor, limit=limit)
     is_first_page = not cursor
-    open_breakers = breakers.failing(filter).listed if is_first_page else ()
+    open_breakers = breakers.shown_beside_errors(filter).listed if is_first_page else ()
     return ErrorGroupList(
         groups=[_group_info(group, show_message=show_message) for group in report.groups],
         breakers=[
             OpenBreakerInfo(
-                key=formatting.name(breaker.label),
-                task=formatting.name(breaker.task),
-                exception=formatting.name(breaker.exception),
+                key=formatting.safe_name(breaker.label),
+                task=formatting.safe_name(breaker.task),
+                exception=formatting.safe_name(breaker.exception),
                 message=formatting.safe_text(breaker.message) if show_message else payloads.REDACTED,
-                opened_at=formatting.known_utc(breaker.opened_at),
+                opened_at=formatting.utc(breaker.opened_at),
                 job=breaker.job,
             )
             for breaker in open_breakers
@@ -122,7 +122,7 @@ def pgbus_errors(
         retrying=report.retrying,
         complete=report.complete,
         scanned=report.scanned,
-        covered_to=formatting.utc(report.covered_to),
+        covered_to=formatting.utc_or_none(report.covered_to),
         cursor=report.cursor,
         redacted=payloads.why_redacted(include_payload),
     )
@@ -132,12 +132,12 @@ def _group_info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupIn
     return ErrorGroupInfo(
         id=group.id,
         state=group.state,
-        task=formatting.name(group.task),
-        exception=formatting.name(group.exception),
+        task=formatting.safe_name(group.task),
+        exception=formatting.safe_name(group.exception),
         location=formatting.safe_text(group.location),
         message=formatting.safe_text(group.message) if show_message else payloads.REDACTED,
         count=group.count,
-        first=formatting.known_utc(group.first),
-        last=formatting.known_utc(group.last),
+        first=formatting.utc(group.first),
+        last=formatting.utc(group.last),
         sample_id=group.sample_id,
     )

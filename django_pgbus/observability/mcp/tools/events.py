@@ -1,9 +1,4 @@
-"""
-The MCP tools for the event bus: the jobs that deliver events, subscriptions, and topics without a handler.
-
-A *copy* is the job that delivers an event to one handler. An *unrouted* topic was published while no handler was
-subscribed. A `SystemSnapshot` holds what a job's status depends on besides its row, such as the workers.
-"""
+"""The MCP tools for the event bus: the jobs that deliver events, subscriptions, and topics without a handler."""
 
 from __future__ import annotations
 
@@ -132,9 +127,9 @@ def pgbus_events(
         copies=[_event_copy(copy, snapshot) for copy in COPY_READERS[where](text, limit)],
         subscriptions=[
             SubscriptionInfo(
-                pattern=formatting.name(subscription.pattern),
-                handler=formatting.name(subscription.handler),
-                queue=formatting.name(subscription.queue),
+                pattern=formatting.safe_name(subscription.pattern),
+                handler=formatting.safe_name(subscription.handler),
+                queue=formatting.safe_name(subscription.queue),
                 idempotent=subscription.idempotent,
                 served=bool(worker_stats.serving(subscription.queue, snapshot.workers)),
             )
@@ -142,9 +137,9 @@ def pgbus_events(
         ],
         unrouted=[
             UnroutedTopicInfo(
-                topic=formatting.name(unrouted.topic),
+                topic=formatting.safe_name(unrouted.topic),
                 number=unrouted.number,
-                last_at=formatting.known_utc(unrouted.last_at),
+                last_at=formatting.utc(unrouted.last_at),
             )
             for unrouted in stats.unrouted(text, MAX_TOPICS)
         ],
@@ -168,20 +163,19 @@ def pgbus_event(
         )
     snapshot = job_status.read_snapshot()
     show_payload = payloads.may_show(include_payload)
-    # The event, with every value masked that any of its handlers declares sensitive.
     published = published_event(copies)
     return EventInfo(
         event_id=event_id,
         external_id=published.external_id and formatting.safe_text(published.external_id),
-        topic=formatting.name(copies[0].topic or ""),
-        published_at=formatting.known_utc(copies[0].enqueued_at),
+        topic=formatting.safe_name(copies[0].topic or ""),
+        published_at=formatting.utc(copies[0].enqueued_at),
         copies=[_event_copy(copy, snapshot) for copy in copies],
         claims=[
             ClaimInfo(
-                handler=formatting.name(claim.handler),
+                handler=formatting.safe_name(claim.handler),
                 job=claim.message_id,
                 state=_claim_state(claim),
-                until=formatting.utc(claim.leased_until),
+                until=formatting.utc_or_none(claim.leased_until),
             )
             for claim in stats.claims_of(event_id)
         ],
@@ -201,15 +195,15 @@ def _event_copy(copy: Copy, snapshot: SystemSnapshot) -> EventCopy:
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
-        topic=formatting.name(copy.topic or ""),
-        handler=formatting.name(copy.task),
-        queue=formatting.name(copy.queue),
+        topic=formatting.safe_name(copy.topic or ""),
+        handler=formatting.safe_name(copy.task),
+        queue=formatting.safe_name(copy.queue),
         state=copy.state,
         standing=str(status.state),
         reason=formatting.safe_text(str(status.reason)),
         attempts=copy.attempts,
-        worker=formatting.name(snapshot.worker_of(copy)),
-        published_at=formatting.known_utc(copy.enqueued_at),
-        due_at=formatting.utc(copy.due_at),
-        ended_at=formatting.utc(copy.ended_at),
+        worker=formatting.safe_name(snapshot.worker_of(copy)),
+        published_at=formatting.utc(copy.enqueued_at),
+        due_at=formatting.utc_or_none(copy.due_at),
+        ended_at=formatting.utc_or_none(copy.ended_at),
     )

@@ -60,7 +60,7 @@ def pgbus_health() -> HealthInfo:
         parked=report.parked,
         dead_letters=totals.dead if totals else None,
         oldest_ready_seconds=formatting.rounded(totals.oldest_ready) if totals else None,
-        paused_queues=[formatting.name(name) for name in totals.paused] if totals else None,
+        paused_queues=[formatting.safe_name(name) for name in totals.paused] if totals else None,
         workers=None if workers is None else sum(worker.takes_jobs for worker in workers),
         silent_workers=None if workers is None else sum(worker.health is Health.SILENT for worker in workers),
         oldest_transaction_seconds=formatting.rounded(report.oldest_transaction),

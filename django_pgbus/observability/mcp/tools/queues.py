@@ -8,7 +8,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from django_pgbus.insights.stats import or_empty, paces
+from django_pgbus.insights.stats import empty_if_unreadable, paces
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues import stats
@@ -86,14 +86,13 @@ def pgbus_queue(
 
 def _describe(queues: list[stats.QueueStats]) -> list[Queue]:
     workers = worker_stats.workers()
-    # If the statistics of recent runs cannot be read, no queue is reported as failing.
-    return [_queue(view) for view in queue_views(queues, workers, or_empty(paces))]
+    return [_queue(view) for view in queue_views(queues, workers, empty_if_unreadable(paces))]
 
 
 def _queue(view: QueueView) -> Queue:
     queue = view.stats
     return Queue(
-        name=formatting.name(queue.name),
+        name=formatting.safe_name(queue.name),
         state=QUEUE_STATES[view.status],
         failing=view.is_failing,
         ready=queue.ready,
@@ -103,8 +102,8 @@ def _queue(view: QueueView) -> Queue:
         dead_letters=queue.dead,
         oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
         next_due_seconds=formatting.rounded(queue.seconds_until_next_due),
-        paused_at=formatting.utc(queue.paused_at),
-        paused_by=formatting.name(queue.paused_by),
-        paused_until=formatting.utc(queue.paused_until),
-        workers=[formatting.name(worker.label) for worker in view.workers[: inputs.MAX_ROWS]],
+        paused_at=formatting.utc_or_none(queue.paused_at),
+        paused_by=formatting.safe_name(queue.paused_by),
+        paused_until=formatting.utc_or_none(queue.paused_until),
+        workers=[formatting.safe_name(worker.label) for worker in view.workers[: inputs.MAX_ROWS]],
     )

@@ -82,7 +82,7 @@ def pgbus_schedules(
     the code of any running worker. For the outcome of the last job, pass `last_job_id` to pgbus_job.
     """
     # The extra row shows whether there is another page.
-    schedules = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
+    schedules = stats.newest(name=name, state=state, before=inputs.upper_id_limit(before), limit=limit + 1)
     page = schedules[:limit]
     show_payload = payloads.may_show(include_payload)
     return Schedules(
@@ -96,14 +96,13 @@ def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
     definition = schedule.definition
     target = definition.target
     timing = definition.timing
-    # This masks the task's sensitive arguments, both in the payload and in texts that quote them.
     contents = Contents(Code("task", task_at(target.path)), definition.payload)
     return ScheduleInfo(
         id=schedule.id,
-        name=formatting.name(definition.name),
+        name=formatting.safe_name(definition.name),
         state=schedule.state,
         in_code=schedule.in_code,
-        task=formatting.name(target.path),
+        task=formatting.safe_name(target.path),
         payload=payloads.document(contents, definition.payload, show=show_payload),
         queue=target.queue,
         priority=target.priority,
@@ -113,7 +112,7 @@ def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
         missed=definition.missed,
         max_missed=definition.max_missed,
         overlap=definition.overlap,
-        paused_by=formatting.name(schedule.paused_by),
+        paused_by=formatting.safe_name(schedule.paused_by),
         next_slot=schedule.next_slot,
         late_seconds=round(schedule.late_seconds, 3),
         last_slot=schedule.last_slot,

@@ -1,9 +1,7 @@
 """
 The MCP tools that describe streams, the lag of their consumer groups, and what blocks each group.
 
-*Masking* hides the values that a stream's handlers declare sensitive, and always applies. *Redacting* hides a whole
-payload, unless the caller asks for it and the server allows it. A *pin* is a consumer group that keeps expired entries
-from being deleted, because it has not handled them.
+Sensitive values are always masked. A whole payload is redacted, unless the caller asks for it and the server allows it.
 """
 
 from __future__ import annotations
@@ -181,18 +179,17 @@ def pgbus_stream(
     snapshot = job_status.read_snapshot()
     groups_by_id = {group.id: group for group in stream.groups}
     show_payload = payloads.may_show(include_payload)
-    # This is "" unless the payloads must be masked entirely, as when a handler cannot be imported.
     hidden_because = why_hidden(stream)
     return StreamDetails(
         stream=_stream(stream, snapshot),
         leases=[
             RangeInfo(
-                group=formatting.name(groups_by_id[lease.group_id].name),
+                group=formatting.safe_name(groups_by_id[lease.group_id].name),
                 low=lease.low,
                 high=lease.high,
-                worker=formatting.name(snapshot.name_of(lease.worker)),
-                claimed_at=formatting.known_utc(lease.claimed_at),
-                until=formatting.known_utc(lease.until),
+                worker=formatting.safe_name(snapshot.name_of(lease.worker)),
+                claimed_at=formatting.utc(lease.claimed_at),
+                until=formatting.utc(lease.until),
                 lapsed=lease.expired,
             )
             for lease in stats.leases(groups_by_id, MAX_LISTED_LEASES)
@@ -204,7 +201,7 @@ def pgbus_stream(
             for failed in stats.exceptions(groups_by_id, MAX_LISTED_FAILED_ENTRIES)
         ],
         kept_for=[
-            f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: "
+            f"Group {formatting.safe_name(pin.group)} has not handled entries that are past their retention: "
             f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
@@ -214,7 +211,7 @@ def pgbus_stream(
 
 def _stream(stream: StreamState, snapshot: SystemSnapshot) -> StreamInfo:
     return StreamInfo(
-        name=formatting.name(stream.name),
+        name=formatting.safe_name(stream.name),
         head=stream.head,
         oldest=stream.oldest,
         oldest_seconds=formatting.rounded(stream.oldest_seconds),
@@ -231,16 +228,16 @@ def _group(stream: StreamState, group: GroupState, snapshot: SystemSnapshot) -> 
     followed = is_followed(stream, group, snapshot.workers)
     backoff = group.backoff
     return GroupInfo(
-        name=formatting.name(group.name),
-        handler=formatting.name(group.handler),
+        name=formatting.safe_name(group.name),
+        handler=formatting.safe_name(group.handler),
         standing=_standing(group, followed=followed),
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
         committed=group.committed,
-        paused_at=formatting.utc(group.paused_at),
-        backoff_since=formatting.utc(backoff.since) if backoff else None,
-        backoff_until=formatting.utc(backoff.until) if backoff else None,
+        paused_at=formatting.utc_or_none(group.paused_at),
+        backoff_since=formatting.utc_or_none(backoff.since) if backoff else None,
+        backoff_until=formatting.utc_or_none(backoff.until) if backoff else None,
         backoff_reason=formatting.safe_text(backoff.reason) if backoff else None,
         followed=followed,
         in_order_of_a_key=group.keyed,
@@ -291,13 +288,13 @@ def _failed_entry(
         payload = formatting.safe_text(as_json(payloads.MASK if is_hidden else masked_payload))
     return FailedEntryInfo(
         id=failed.id,
-        group=formatting.name(group.name),
+        group=formatting.safe_name(group.name),
         position=failed.position,
         status=failed.status,
         attempts=failed.attempts,
-        due_at=formatting.known_utc(failed.due_at),
-        failed_at=formatting.utc(failed.failed_at),
-        key=formatting.name(failed.key or ""),
+        due_at=formatting.utc(failed.due_at),
+        failed_at=formatting.utc_or_none(failed.failed_at),
+        key=formatting.safe_name(failed.key or ""),
         halts_key=failed.halts_key,
         exception=payloads.exception_class(failed.exception),
         payload=payload,
@@ -306,12 +303,7 @@ def _failed_entry(
 
 
 def holds(group: GroupState, snapshot: SystemSnapshot) -> list[str]:
-    """
-    Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
-
-    A group can be held back by a worker's lease on entries, by a failed entry, or by a stream position that has no
-    committed entry.
-    """
+    """Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted."""
     if group.halt_reason is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         return [f"{HALT_REASON_TEXTS[group.halt_reason]} {advice}"]

@@ -102,7 +102,7 @@ def pgbus_throughput(
         step_seconds=time_window.step,
         series=[
             IntervalInfo(
-                at=formatting.known_utc(point.at),
+                at=formatting.utc(point.at),
                 succeeded=point.succeeded,
                 failed=point.failed,
                 dead=point.dead,
@@ -116,8 +116,8 @@ def pgbus_throughput(
 
 def _runs_info(runs: Runs) -> RunsInfo:
     return RunsInfo(
-        task=formatting.name(runs.task),
-        queue=formatting.name(runs.queue),
+        task=formatting.safe_name(runs.task),
+        queue=formatting.safe_name(runs.queue),
         runs=runs.number,
         succeeded=runs.succeeded,
         failed=runs.failed,
