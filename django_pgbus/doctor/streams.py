@@ -370,7 +370,7 @@ def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:
         if failure is None:
             continue
 
-        with override(None):  # The admin translates this sentence, but the doctor writes only English.
+        with override(None):  # The doctor writes only English.
             text = explain_key_failure(failure, age)
         yield Finding(
             Grade.WARN,

@@ -171,14 +171,15 @@ class EmbeddedPostgres:
 
     def _check_version(self) -> None:
         try:
-            data = (self.cluster / "PG_VERSION").read_text().strip()
+            data_version = (self.cluster / "PG_VERSION").read_text().strip()
         except FileNotFoundError:
             return
-        binary = numbers_in(self._tool("postgres", "--version").stdout)[0]
-        if data != str(binary):
+        binary_version = numbers_in(self._tool("postgres", "--version").stdout)[0]
+        if data_version != str(binary_version):
             raise EmbeddedPostgresError(
-                f"{self.folder} was made by PostgreSQL {data}, but the programs in {self.binaries} are PostgreSQL {binary}. "
-                f"Set PGBUS_PG_BIN to the binaries of version {data}, or delete the folder and its data."
+                f"{self.folder} was made by PostgreSQL {data_version}, but the programs in {self.binaries} are "
+                f"PostgreSQL {binary_version}. Set PGBUS_PG_BIN to the binaries of version {data_version}, or delete the "
+                "folder and its data."
             )
 
     def _create_cluster(self) -> None:
@@ -281,7 +282,7 @@ class EmbeddedPostgres:
         """
         users = self._open("users")
         while True:
-            fcntl.flock(users, fcntl.LOCK_EX)
+            fcntl.flock(users, fcntl.LOCK_EX)  # This waits until every user has exited.
             fcntl.flock(users, fcntl.LOCK_UN)
             with self._locked(), contextlib.suppress(BlockingIOError):
                 fcntl.flock(users, fcntl.LOCK_EX | fcntl.LOCK_NB)

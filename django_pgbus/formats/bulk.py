@@ -25,16 +25,16 @@ def encode_all(items: Iterable[Any], name: str, encode: Callable[[int, Any], T],
     """Return `encode(index, item)` for each item, or raise InvalidPayload if their sizes add up to more than the limit."""
     encoded = []
     total = 0
-    check_above = MEASURE_ABOVE
+    next_check_at = MEASURE_ABOVE
     for index, item in enumerate(items):
-        encoded.append(one := encode(index, item))
-        total += size(one)
-        if total > check_above:
+        encoded.append(encoded_item := encode(index, item))
+        total += size(encoded_item)
+        if total > next_check_at:
             check_total(total, name)
-            check_above = _limit()
+            next_check_at = _limit()
             if isinstance(items, (list, tuple)):
                 with suppress(RecursionError):  # Encoding names the item that is too deep.
-                    check_total(least_size(items, check_above), name)
+                    check_total(least_size(items, next_check_at), name)
     return encoded
 
 

@@ -62,7 +62,7 @@ class Document(NamedTuple):
 
     def around(self, body: str) -> str:
         """Return the payload to store. `body` is a JSON object that is not empty."""
-        if not any(self):  # No member but the body is set.
+        if not any(self):  # The job has no member besides the body.
             return body
         headers = storable_headers(self.trace)
         opening = f'{_SLOT}{self.slot}",' if self.slot else "{"  # `_SLOT` includes the brace.

@@ -115,7 +115,7 @@ def abort_on_disconnect(session: Any) -> None:
 
     vars(session)["pgbus_direct"] = False  # If the statement fails, it is not tried again.
     with contextlib.suppress(psycopg.DatabaseError):
-        # Behind a pooler, this applies nothing and returns False.
+        # Behind a pooler, this applies nothing and returns False. The project's own values stay, unless overridden here.
         vars(session)["pgbus_direct"] = optional_settings.apply(
             session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
         )

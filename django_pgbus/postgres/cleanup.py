@@ -49,7 +49,7 @@ def is_changed(connection: Any) -> bool:
 
 def close(connection: Any) -> None:
     """Close a connection that no thread is using, whatever state it is in and whichever thread opened it."""
-    # Otherwise the next job could find the session's advisory locks still held.
+    # The server releases a closed session's advisory locks only after a delay, so the next job could find them held.
     if is_changed(connection):
         reset_session(connection.connection)
     with contextlib.suppress(Exception), shared(connection):
@@ -128,20 +128,20 @@ def _close_unusable_connections() -> None:
 def savepoint_per_query(alias: str) -> Iterator[None]:
     """Run each query of the block in a separate savepoint, so that a failed query does not abort the transaction."""
     connection = connections[alias]
-    is_in_guard = False  # The statements of the savepoint pass through the wrapper too.
+    is_in_wrapper = False  # The statements of the savepoint pass through the wrapper too.
 
-    def guard(execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
-        nonlocal is_in_guard
+    def in_savepoint(execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
+        nonlocal is_in_wrapper
         # Outside a transaction, a failure has nothing to abort. A savepoint command must not be wrapped in another
         # savepoint, because releasing that one would also release a savepoint that was created inside it.
-        if is_in_guard or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
+        if is_in_wrapper or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
             return execute(sql, params, many, context)
-        is_in_guard = True
+        is_in_wrapper = True
         try:
             with transaction.atomic(using=alias):
                 return execute(sql, params, many, context)
         finally:
-            is_in_guard = False
+            is_in_wrapper = False
 
-    with connection.execute_wrapper(guard):
+    with connection.execute_wrapper(in_savepoint):
         yield

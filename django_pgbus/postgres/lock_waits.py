@@ -38,24 +38,24 @@ def _using_project_timeout(connection: BaseDatabaseWrapper, project_limit: str) 
 
     The timeout is changed only at the block's first query, because most receivers make none.
     """
-    is_lifted = False
+    has_switched = False
 
-    def lift(execute: Any, *arguments: Any) -> Any:
-        nonlocal is_lifted
-        if not is_lifted:
-            is_lifted = True
+    def switch_at_first_query(execute: Any, *arguments: Any) -> Any:
+        nonlocal has_switched
+        if not has_switched:
+            has_switched = True
             LOCK_WAITS.apply(lock_timeout=project_limit)
         return execute(*arguments)
 
-    # Behind a pooler, another wrapper sends the settings with each statement. `lift` must change them before it does.
-    connection.execute_wrappers.insert(0, lift)
+    # Behind a pooler, another wrapper sends the settings with each statement. Ours must change them before it does.
+    connection.execute_wrappers.insert(0, switch_at_first_query)
     # If a receiver sends a signal itself, the end of that signal must not bring back `LIMIT` while the receiver runs.
     signals.this_thread.around_receivers = contextlib.nullcontext
     try:
         yield
     finally:
         signals.this_thread.around_receivers = partial(_using_project_timeout, connection, project_limit)
-        connection.execute_wrappers.remove(lift)
-        if is_lifted:
+        connection.execute_wrappers.remove(switch_at_first_query)
+        if has_switched:
             with contextlib.suppress(Exception):  # If this fails, the rollback or reconnect brings back `LIMIT`.
                 LOCK_WAITS.apply(lock_timeout=LIMIT)

@@ -105,15 +105,15 @@ def run_with_retries(
     started_at = time.monotonic()
     report_at = started_at
     index_lock_milliseconds = WEAK_LOCK_MILLISECONDS
-    vacuumed_tables: set[str] = set()
+    tables_being_vacuumed: set[str] = set()
     while True:
         locked_names: list[str] = []
         try:
             with ExitStack() as stack:
                 stack.enter_context(_recording_names_on_error(connection, locked_names))
                 if not concurrently:
-                    stack.enter_context(_short_transaction(connection, vacuumed_tables))
-                elif _is_pooled(connection):
+                    stack.enter_context(_short_transaction(connection, tables_being_vacuumed))
+                elif _is_pooled(connection):  # A timeout for the session would reach other clients.
                     stack.enter_context(_raising_if_blocked(connection, index_lock_milliseconds))
                 else:
                     stack.enter_context(_session_timeouts(connection, index_lock_milliseconds))
@@ -123,8 +123,8 @@ def run_with_retries(
                 raise
             blockers = _blockers(connection, locked_names, snapshots=concurrently)
             # Autovacuum may be the blocker of these tables. The next try first makes PostgreSQL cancel it.
-            vacuumed_tables = {blocker.table for blocker in blockers if blocker.holds_vacuum_lock}
-            obstacle = _describe(locked_names, blockers)
+            tables_being_vacuumed = {blocker.table for blocker in blockers if blocker.holds_vacuum_lock}
+            obstacle = _describe_obstacle(locked_names, blockers)
 
             now = time.monotonic()
             seconds_left = started_at + MAX_WAIT_SECONDS - now
@@ -149,7 +149,7 @@ def _blockers(connection: Any, names: list[str], *, snapshots: bool) -> list[_Bl
     return [_Blocker(*row) for row in rows]
 
 
-def _describe(names: list[str], blockers: list[_Blocker]) -> str:
+def _describe_obstacle(names: list[str], blockers: list[_Blocker]) -> str:
     if not blockers:
         return f"a lock on {', '.join(names) or 'a table'}, held by transactions that have since ended"
 
@@ -159,12 +159,12 @@ def _describe(names: list[str], blockers: list[_Blocker]) -> str:
 
 
 @contextmanager
-def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[None]:
+def _short_transaction(connection: Any, tables_being_vacuumed: set[str]) -> Iterator[None]:
     """Run the block in a transaction whose statements share one lock timeout. First stop the autovacuum of these tables."""
     deadline: float | None = None
     is_setting_timeout = False  # The statement that sets it passes through the wrapper too.
 
-    def limit(execute: Any, sql: str, *arguments: Any) -> Any:
+    def with_remaining_timeout(execute: Any, sql: str, *arguments: Any) -> Any:
         nonlocal deadline, is_setting_timeout
         command = command_of(sql)
         if not is_setting_timeout and command not in SAVEPOINT_COMMANDS:
@@ -188,9 +188,9 @@ def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[N
         _set(
             connection, dict.fromkeys(project_timeouts, "0") | {"lock_timeout": str(WEAK_LOCK_MILLISECONDS)}, local=True
         )
-        for table in sorted(vacuumed_tables):  # Waiting for this weak lock makes PostgreSQL cancel an autovacuum.
+        for table in sorted(tables_being_vacuumed):  # Waiting for this weak lock makes PostgreSQL cancel an autovacuum.
             _query(connection, f"LOCK TABLE {table} IN SHARE UPDATE EXCLUSIVE MODE")
-        with connection.execute_wrapper(limit):
+        with connection.execute_wrapper(with_remaining_timeout):
             yield
         # If this block is only a savepoint, the caller's transaction continues and needs its own timeouts back.
         _set(connection, project_timeouts, local=True)

@@ -158,12 +158,12 @@ class _LongStatementCursor(RawCursor[Any]):
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
         if params is None:
             return super().execute(query, **options)
-        text, names = _numbered(query)
+        text, names = _with_numbered_placeholders(query)
         return super().execute(text, [params[name] for name in names], **options)
 
 
 @lru_cache(maxsize=MAX_CURSORS)
-def _numbered(sql: str) -> tuple[str, list[str]]:
+def _with_numbered_placeholders(sql: str) -> tuple[str, list[str]]:
     """Return the SQL with $1, $2 and so on in place of its named placeholders, and the names in that order."""
     matches = re.findall(r"%%|%\((\w+)\)s", sql)  # An escaped percent sign yields "".
     names = list(dict.fromkeys(name for name in matches if name))

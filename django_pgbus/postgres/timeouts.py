@@ -37,15 +37,15 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
     Yield (items, result) after each transaction ends. A result of None means that another transaction holds a lock that
     the item needs, and that nothing was changed.
     """
-    result = _unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
+    result = _run_unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
     if result is not None or len(items) == 1:
         yield items, result
         return
     for item in items:
-        yield [item], _unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
+        yield [item], _run_unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
 
 
-def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
+def _run_unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
     """Run the transition in a transaction and return its result, or None if it has timed out on a lock."""
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
     applied_timeout = None if connections[database()].in_atomic_block else lock_timeout

@@ -56,7 +56,7 @@ def load() -> None:
 
 
 def forget() -> None:
-    """Make this process one that has not read the releases."""
+    """Clear the cache, as if this process had never read the releases."""
     _Cache.view = None
     _Cache.by_kind_and_name = {}
 

@@ -84,7 +84,7 @@ def find_lookalikes(kinds: Iterable[Kind], view: known.View) -> list[Lookalike]:
 
 
 def forget() -> None:
-    """Make this process one that has stored no release."""
+    """Reset this process's state, as if it had stored no release."""
     _Worker.stored_row = None
     _LastDescribed.lookalikes = ()
     known.set_own_first_seen_at(None)
