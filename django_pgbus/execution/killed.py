@@ -48,7 +48,7 @@ def fail_timed_out(
 
     # The run's state is gone with its process, so build the invocation and its error from what the database has.
     invocation = concluding.rebuild_invocation(job, worker, ran_for)
-    cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
+    cancel_request = operation_sql.CANCEL_REQUESTS.row(ids=[id])
     was_forced = cancel_request is not None and cancel_request.interrupt_requested
     error = timeout_error(ran_for, was_forced=was_forced)
     invocation.error = error  # for the middleware's `on_outcome()`

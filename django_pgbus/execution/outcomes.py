@@ -195,7 +195,7 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
             trace.outcome = "dead"
         case Rescheduled():
             # An excused failure is stored as a snooze, but is traced as a failure.
-            trace.outcome = "snoozed" if outcome.is_snooze else "failed"
+            trace.outcome = "snoozed" if outcome.counts_as_snooze else "failed"
 
     # Take the error from its stored form, in which the job's secrets are masked.
     if isinstance(outcome, (Rescheduled, DeadLettered)) and outcome.error is not None:

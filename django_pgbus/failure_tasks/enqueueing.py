@@ -37,6 +37,7 @@ def _job_after(row: Any, task: FailureTask) -> NewJob:
     error = results.final_error(row.reason, row.errors)
     failed = document.StoredFailure(row.id, row.task, row.reason, error.exception_class_path, error.traceback)
     options = {**task.options, document.FAILURE: failed._asdict()}
+    # A secret that only the failed job has marked as sensitive may arrive under another name, so mask every argument.
     if not set(document.options_in(row.payload).sensitive) <= set(options.get("sensitive", ())):
         options["sensitive"] = ["*"]
     return NewJob(

@@ -86,7 +86,7 @@ def run_outcome_of(outcome: Outcome) -> RunOutcome:
     # The job has raised an exception that its task declares as expected (Celery's `throws`), so it does not count as dead.
     if type(outcome) is DeadLettered and outcome.reason == EXPECTED:
         return RunOutcome.FAILED
-    if type(outcome) is Rescheduled and outcome.is_snooze:
+    if type(outcome) is Rescheduled and outcome.counts_as_snooze:
         return RunOutcome.SNOOZED
     return RUN_OUTCOMES[type(outcome)]
 

@@ -2,7 +2,7 @@
 Read-only queries that list and count jobs in every state. Filters and text search are in `reporting.search`.
 
 Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
-shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
+shift when jobs are added or removed. A place is the table that holds a job: `line` (ready or running), `delayed`,
 `parked` (waiting, for example for a concurrency slot), `dead` or `done`. Callers pass the places that the user has
 permission to see.
 """
@@ -206,11 +206,10 @@ def last_id() -> int:
 def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     queue_totals = queue_stats.totals(queue_stats.queues())
-    # Of each queue's delayed jobs, `delays.retrying` counts those that wait for a retry.
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
     row = sql.COUNTS.row(limit=MAX_COUNT)  # Parked and finished jobs are not counted by queue.
 
-    # A sum over several queues can exceed `MAX_COUNT`. `cut_off()` caps it, so that all states have the same maximum.
+    # A sum over several queues can exceed `MAX_COUNT`, but all states must have the same maximum.
     return JobCounts(
         ready=queue_totals.ready.cut_off(),
         running=queue_totals.running.cut_off(),

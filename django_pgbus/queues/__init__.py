@@ -13,9 +13,8 @@ write to the job. The write has no effect if the number is out of date or the jo
 acts as a fencing token. An expired lease is never renewed. Any worker that finds an expired lease while polling
 requeues the job, which is how the jobs of a crashed worker run again.
 
-A worker identifies its claim on a job (a delivery) by job id, delivery number and `claimed_at` (see `DeliveryIdentity` in
-message.py). Timestamps that are sent or returned once per job are microseconds since 1970 (see postgres/values.py),
-which a float8 holds exactly.
+A claim of a job is identified by a `DeliveryIdentity`. Timestamps that are sent or returned once per job are microseconds
+since 1970, which a float8 holds exactly.
 
 Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Storing a job's outcome may wait for a
 heartbeat or a claim on the same row, and each of those is one short statement. It waits for an application's

@@ -1,12 +1,10 @@
 """
-The statements with which a worker's consumer finds and claims ready jobs. `claimer.py` and `split_claimer.py` run them.
+The statements with which a worker claims ready jobs, and polls for what it must know between claims.
 
-- CLAIM leases ready jobs. CLAIM_FOR_POOLS does that for a process with two *pools*: its threads and its children.
-- POLL reads what a worker must know between claims, such as the paused queues. About once a second, a poll is a *rescan*,
-  which also searches the queues for missed jobs and expired leases.
+About once a second, a poll is a rescan: it also searches the queues for missed jobs and expired leases.
 
-To skip dead rows, a worker passes two queue positions for each level. Claims scan above the *floor*. Rescans start at the
-*base*, at or below which no new job can appear.
+To skip dead rows, a worker passes two queue positions for each level (see `claimer.py`). Claims scan above the floor.
+Rescans start at the base, at or below which no new job can appear.
 """
 
 import json
@@ -26,12 +24,9 @@ from django_pgbus.queues.fragments import (
 )
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, LEASED, READY
 
-# The start of every claim's UPDATE: it leases the jobs, and increments their delivery numbers and attempt counts.
-#
-# A heartbeat usually sets `started`, which makes a crash count as an attempt. A suspect (a job whose previous worker crashed
-# or stopped responding) starts as soon as it is claimed, so the claim sets the flag. The suspect's attempt then counts even
-# if it crashes the process before the first heartbeat.
-_LEASE = """UPDATE pgbus_messages AS message
+# A heartbeat usually sets `started`, which makes a crash count as an attempt. For a suspect, the claim sets it, so that the
+# attempt counts even if the job crashes the process before the first heartbeat.
+_UPDATE_TO_LEASE = """UPDATE pgbus_messages AS message
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         delivery = message.delivery + 1,
         attempts = message.attempts + 1,
@@ -59,13 +54,11 @@ _RETURN_CLAIMED = f"""\
 # For each `level`, the subquery `ready` locks the first jobs above the floor that have no lease, and skips those that
 # another worker is claiming. The UPDATE finds the locked rows by their physical address (`ctid`), which needs no index.
 #
-# `_LEASE` is the head of that UPDATE, which sets the lease, and `_RETURN_CLAIMED` returns the jobs' columns.
-#
 # The statement locks only the rows that it returns: there is no sort above the inner LIMIT, and the outer LIMIT stops the
 # inner scans early.
 CLAIM = Statement(
     sql=f"""
-    {_LEASE}
+    {_UPDATE_TO_LEASE}
     WHERE message.ctid = ANY (ARRAY(
         SELECT ready.ctid
         FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[], %(floors)s::bigint[])
@@ -122,15 +115,11 @@ def _lock_ready_jobs(pool: str, extra_condition: str = "") -> str:
     """
     Return the query that locks ready jobs for one pool, level by level, and passes over the tasks of the other pool.
 
-    `pool` is "threads" or "children". Two parameters list the tasks to skip. `*_skipped_inlined` has those that were known
-    when the worker started. `with_task_sets()` writes them into the SQL text as the keys of a jsonb object, which `?` tests.
-    `*_skipped_not_inlined` is an array of the rest. The CASE hides both lists from the planner, so that the plan does not
-    depend on which tasks were frequent at the last ANALYZE.
+    The tasks to skip come in two parameters: `*_skipped_inlined`, which `with_task_sets()` writes into the SQL, and
+    `*_skipped_not_inlined` for those that the worker has learned of since it started. The CASE hides both from the planner,
+    so that the plan does not depend on which tasks were frequent at the last ANALYZE.
 
-    `level` has a row for each of the pool's levels, in claim order. For each, `ready` locks the first jobs above the floor
-    that have no lease, and skips those that another worker is claiming. The outer LIMIT caps the total over all levels.
-    `ctid` is a row's physical address, by which the claim's UPDATE finds it without an index.
-
+    pool: "threads" or "children".
     extra_condition: a further condition on the jobs, beginning with AND.
     """
     return f"""
@@ -190,12 +179,12 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 
     - `ran_out_of_children`: whether `no_child` has found a job.
     - `for_child`: whether the job was claimed for the children.
-    - `is_marked`: for a Celery task, true if this claim has recorded its start, and false if the claim has only checked
-      that it may start. Otherwise NULL.
+    - `is_marked`: true if this claim has recorded the job's start, false if it has only checked that the job may start,
+      and otherwise NULL (see `start_marks.py`).
     - `threads_last_ready`, `children_last_ready`: the position of the last ready job in each of that pool's levels.
       The caller always needs these to advance its floors, so an empty claim returns one row, whose job columns are NULL.
 
-    The arguments let the Celery integration record job starts in the same statement. Both may read the CTEs above.
+    The arguments let a feature record job starts in the same statement. Both may read the CTEs above.
 
     more_tables: further CTEs, beginning with a comma.
     is_marked: the SQL expression for the column of that name.
@@ -211,7 +200,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM no_child)),
     for_threads AS MATERIALIZED ({_lock_ready_jobs("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
-        {_LEASE}
+        {_UPDATE_TO_LEASE}
         WHERE ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
         {_RETURN_CLAIMED}
     ) {more_tables}
@@ -236,7 +225,7 @@ CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 #
 # `poll_rows.py` turns the rows into named values.
 
-# The first query of the poll's UNION, which names the columns of all. It returns one row about the database server:
+# One row about the database server:
 #
 # - `queue_or_server` is its identity, which changes with a restart, a failover or crash recovery. It includes the OID of
 #   the sequence of queue positions, which changes when a dump is restored.
@@ -256,9 +245,8 @@ _SNAPSHOT_ROW = """\
            CASE WHEN %(take_xid)s::boolean THEN pg_current_xact_id()::text::bigint END AS position_or_xid,
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number"""
 
-# A part of the poll: a row for each level that is in use. The last column is 1 if the level's queue is paused, either until
-# it is resumed (`paused_at`) or for a time. A queue that was never paused has no `state`, hence the LEFT JOIN. The NULLs
-# fill the columns that only the poll's other rows use.
+# A row for each level that is in use. The last column is 1 if the level's queue is paused. A queue that was never paused
+# has no `state`, hence the LEFT JOIN.
 _LEVEL_ROWS = """\
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
            CASE WHEN paused_at IS NOT NULL OR paused_until > statement_timestamp() THEN 1 ELSE 0 END
@@ -270,8 +258,7 @@ _LEVEL_ROWS = """\
     ) AS level
     LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue"""
 
-# A part of the poll: a row for each queue that is paused, until it is resumed (`paused_at`) or for a time. The rows for the
-# levels are not enough, because a queue that never held a job has no level. The NULLs fill the poll's other columns.
+# A row for each paused queue. The rows for the levels are not enough, because a queue that never held a job has no level.
 _PAUSED_ROWS = """\
     SELECT 'paused', queue, NULL, NULL, NULL, NULL, NULL
     FROM (
@@ -282,8 +269,8 @@ _PAUSED_ROWS = """\
         LIMIT 10000
     ) AS paused"""
 
-# A part of the poll: up to two rows for each of the worker's `queues`, one for its next delayed job and one for its next
-# parked job that has a due time. The last column is the seconds until that job is due.
+# Up to two rows for each of the worker's `queues`: one for its next delayed job, and one for its next parked job that has
+# a due time. The last column is the seconds until that job is due.
 _DUE_ROWS = """\
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
            extract(epoch FROM due_at - statement_timestamp())::float8
@@ -328,11 +315,8 @@ def _below_floor_rows(*, for_pool: bool) -> str:
     """
     Return a query for the jobs between each level's base and floor, where claims do not look.
 
-    A ready job there was missed by the claims, and a leased one must be watched in case its lease expires. The last column
-    is the job's state: READY, LEASED or LEASE_EXPIRED. `level` has a row for each level to rescan, and so none in an
-    ordinary poll. The LIMIT must match `claimer.MAX_RESCAN_ROWS`, by which the worker tells that the scan stopped early.
-
-    for_pool: whether to leave out the tasks that run in the process's other pool.
+    A ready job there was missed by the claims, and a leased one must be watched in case its lease expires. The LIMIT must
+    match `claimer.MAX_RESCAN_ROWS`, by which the worker tells that the scan stopped early.
     """
     return f"""\
     SELECT 'below_floor', level.queue, level.priority, level.suspect, job.id, job.position,
@@ -353,19 +337,11 @@ def _below_floor_rows(*, for_pool: bool) -> str:
 
 def _above_floor_rows(*, for_pool: bool) -> str:
     """
-    Return a query that reads the first 1,000 jobs above each level's floor, and returns those that matter to the worker.
+    Return a query for the jobs that matter among the first 1,000 above each level's floor.
 
-    The innermost subquery numbers the jobs (`nth`). `scanned` numbers the ready jobs and the leased jobs separately
-    (`nth_of_kind`). The result has these jobs, each with its state in the last column:
-
-    - the first ready job, which shows that the level has work;
-    - each job whose lease has expired, which must be requeued;
-    - the 1,000th job, which shows that ready jobs may follow unread.
-
-    A lease does not count as `expired` in the first lease period after PostgreSQL starts (`LEASES_CAN_EXPIRE`), because no
-    worker could renew it while the server was down.
-
-    for_pool: whether to leave out the tasks that run in the process's other pool.
+    - The first ready job shows that the level has work. (`nth_of_kind` numbers ready and leased jobs separately.)
+    - Each job whose lease has expired must be requeued.
+    - The 1,000th job shows that ready jobs may follow unread.
     """
     return f"""\
     SELECT 'above_floor', level.queue, level.priority, level.suspect, job.id, job.position,
@@ -396,9 +372,8 @@ def _above_floor_rows(*, for_pool: bool) -> str:
     ) AS job"""
 
 
-# A part of the poll: the jobs that were still leased when the base moved past them. No scan reaches them, so the worker
-# passes their ids as `below_base` in every poll, to see whether their leases have expired. The last column is the job's
-# state: READY, LEASED or LEASE_EXPIRED.
+# The jobs that were still leased when the base moved past them. No scan reaches them, so the worker passes their ids in
+# every poll, to see whether their leases have expired.
 _BELOW_BASE_ROWS = f"""\
     SELECT 'below_base', queue, priority, suspect, id, position,
            {_job_state("job")}
@@ -407,13 +382,12 @@ _BELOW_BASE_ROWS = f"""\
 
 
 def _poll(*, for_pool: bool) -> str:
-    """Return the SQL of POLL or, with `for_pool`, of POLL_FOR_POOL."""
     queries = [
         _SNAPSHOT_ROW,
         _LEVEL_ROWS,
         _PAUSED_ROWS,
         _DUE_ROWS,
-        _row_if_any_parked("rate"),  # whether any job waits for a rate limit
+        _row_if_any_parked("rate"),
         _row_if_any_parked("feature"),  # whether any job waits for a worker with newer code
         _below_floor_rows(for_pool=for_pool),
         _above_floor_rows(for_pool=for_pool),

@@ -1,23 +1,20 @@
 """
 Claim jobs, and track where this process starts its scans so that they skip dead rows.
 
-While an old snapshot blocks vacuum, a scan from the head of the index reads every dead row. A worker's consumer thread
-therefore claims and polls through a `Claimer`, which keeps two queue positions for each level. (A level is the jobs that
-share a queue, a priority and the `suspect` flag, which marks jobs that were running during a crash.)
+While an old snapshot blocks vacuum, a scan from the head of the index reads every dead row. A `Claimer` therefore keeps
+two queue positions for each level (the jobs that share a queue, a priority and the suspect flag):
 
     looked up by id, if still leased | read by rescans | read by claims
     -------------------------------- base ------------ floor ----------> queue position
 
-- Claims start above the *floor*. It is only a hint, since a slow transaction can commit a lower position later. Such a
-  job is found through the producer's NOTIFY, which carries its lowest position, or by the next *rescan*. That is a poll,
+- Claims start above the floor. It is only a hint, since a slow transaction can commit a lower position later. Such a
+  job is found through the producer's NOTIFY, which carries its lowest position, or by the next rescan. That is a poll,
   about once a second, which also reads the positions between base and floor.
-- No job can appear at or below the *base*. To advance it, a rescan saves the floors with a transaction id that is taken
+- No job can appear at or below the base. To advance it, a rescan saves the floors with a transaction id that is taken
   afterwards. Once all older transactions have ended, the base can move up to those floors. The snapshot's xmax is not
   enough, because a running producer's id can be >= xmax.
 
 The proof is in docs/architecture/floor.md.
-
-A *pool* is where a claimed job runs: on the process's threads, or in its children.
 """
 
 from __future__ import annotations
@@ -38,18 +35,14 @@ from django_pgbus.queues import claim_sql, poll_rows
 from django_pgbus.queues.message import Delivery, DeliveryIdentity, Level
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, READY, PollRows, SeenJob, Snapshot
 
-# Claims scan only above a position called the floor. The floor moves up to a claimed job only after this delay, because a
-# short transaction may still commit a job at a lower position without a NOTIFY (busy producers skip most of them).
+# The floor moves up to a claimed job only after this delay, because a short transaction may still commit a job at a lower
+# position without a NOTIFY (busy producers skip most of them).
 FLOOR_DELAY_SECONDS: Final = 0.050
-# A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
-# most this many rows per queue and priority. The value must match the LIMIT in claim_sql.POLL.
-MAX_RESCAN_ROWS: Final = 5000
-# The pause between two such searches (rescans) is about a second. After a slow rescan it is a multiple of that rescan's
-# duration, so that rescans take at most about 5% of the time.
+MAX_RESCAN_ROWS: Final = 5000  # for each level; must match the LIMIT in claim_sql.POLL
+# After a slow rescan, the pause is a multiple of its duration, so that rescans take at most about 5% of the time.
 MIN_RESCAN_PAUSE_SECONDS: Final = 0.95
 RESCAN_PAUSE_FACTOR: Final = 20
-# A saved floor becomes the lower bound of rescans (the base) once the transactions that were open when it was saved have
-# ended. A long transaction makes saved floors pile up, so no more are saved while this many are waiting.
+# A long transaction keeps saved floors from becoming bases. No more are saved while this many are waiting.
 MAX_SAVED_FLOORS: Final = 8
 
 
@@ -58,8 +51,8 @@ class Pool(StrEnum):
 
     THREADS = "threads"  # in the worker process itself, on a thread or as a coroutine
     CHILDREN = "children"  # in a child process
-    # In either place. This is for a *serial* queue group, which runs one sync job at a time. To keep the jobs in order, it
-    # claims those of all tasks together, using the "children" parameters.
+    # For a serial queue group, which runs one sync job at a time. To keep the jobs in order, it claims those of all tasks
+    # together, using the "children" parameters.
     EITHER = "either"
 
 
@@ -75,8 +68,8 @@ class Children(NamedTuple):
 
     # How many more jobs could start without waiting for a running job to end. A child may have to start up first.
     free: int
-    # How many could start at once, in children that have finished starting up. A claim records the starts of Celery tasks
-    # in advance (start marks) only if it takes no more jobs than this.
+    # How many could start at once, in children that have finished starting up. A claim writes start marks only if it
+    # takes no more jobs than this.
     free_and_up: int
     # The tasks whose jobs may be claimed although no child is free. Those jobs wait in the group's buffer.
     prefetch_tasks: Sequence[str] = ()
@@ -111,11 +104,7 @@ class LastServer:
 
 @dataclass(slots=True)
 class Floor:
-    """
-    Where this process scans for jobs in one level (a combination of queue, priority and suspect flag).
-
-    Queue positions start at 1, so a new `Floor` makes scans read the whole level.
-    """
+    """Where this process scans for jobs in one level. Queue positions start at 1, so a new `Floor` skips nothing."""
 
     base: int = 0  # Rescans start above this position. No new job can appear at or below it.
     floor: int = 0  # Claims start above this position.
@@ -169,7 +158,6 @@ class Floor:
         return max(self.floor, self._highest_claimed())
 
     def _highest_claimed(self) -> int:
-        """Return the highest position among the recent claims. There must be at least one."""
         _began, position = self.recent_claims[-1]
         return position
 
@@ -178,7 +166,7 @@ class Floor:
 class PollResult:
     """The result of one poll of the database: where jobs are ready, what is paused, and which leases have expired."""
 
-    levels: dict[Level, bool]  # for each known (queue, priority, suspect flag): whether the queue is paused
+    levels: dict[Level, bool]  # for each level in use: whether its queue is paused
     paused: set[str]  # names of all paused queues, including those that never held a job
     due_in: dict[str, float]  # seconds until the next delayed job, per queue
     expired_leases: list[int]  # ids of jobs whose leases have expired
@@ -217,8 +205,7 @@ class Claimer:
         # The newest of them, kept even after it has left that list, so that unchanged floors are not saved again.
         self._last_saved_floors: dict[Level, int] = {}
 
-        # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
-        # them up by id to see whether their leases have expired.
+        # Each poll looks these jobs up by id, to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
 
         self._last_issued_position = 0  # the database's highest queue position as of the previous rescan
@@ -262,8 +249,8 @@ class Claimer:
         """
         Do nothing. If the database's reply to a claim is lost, the claimed jobs run once their leases have expired.
 
-        Only a `SplitClaimer` has to requeue such jobs. Its claims can record in advance that a Celery task has started,
-        and a task that must not run twice would then never run.
+        Only a `SplitClaimer` has to requeue such jobs. Its claims can record in advance that a job has started, and a job
+        that must not run twice would then never run.
         """
 
     def claim_for_pools(
@@ -289,7 +276,7 @@ class Claimer:
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
         """
-        Claim up to `limit` jobs, in the order of `levels` (queues and priorities), and then in queue order.
+        Claim up to `limit` jobs, in the order of `levels`, and then in queue order.
 
         Locks: messages (skipping).
         """
@@ -300,10 +287,9 @@ class Claimer:
     def level_arrays(self, levels: Sequence[Level]) -> dict[str, Any]:
         """Return the parameters that tell a claim where to scan: arrays with one element for each level."""
         return {
-            # `texts()` and `numbers()` write SQL array literals. PostgreSQL reads 0 and 1 as booleans.
             "queues": texts([level.queue for level in levels]),
             "priorities": numbers([level.priority for level in levels]),
-            "suspects": numbers([int(level.suspect) for level in levels]),
+            "suspects": numbers([int(level.suspect) for level in levels]),  # PostgreSQL reads 0 and 1 as booleans.
             # A level gets its floor here, on its first claim. `read_claim()` relies on that.
             "floors": numbers([self.floors.setdefault(level, Floor()).floor for level in levels]),
         }
@@ -336,7 +322,7 @@ class Claimer:
                     row.batch_id,
                     row.event_id,
                     row.topic,
-                    row.server,  # the database server's identity, for an event's job only
+                    row.server,
                     began - row.waited,  # ready_at: `waited` is the seconds since the job became ready
                     row.suspect,  # started: a suspect's attempt counts from its claim, in case it crashes at once
                 )
@@ -373,13 +359,11 @@ class Claimer:
         began = time.monotonic()
         is_rescan = began >= self.next_rescan
 
-        # A rescan looks for missed jobs in each level, up to the position that the claims have reached. Any other poll
-        # searches no level.
         rescan_up_to: dict[Level, int] = {}
         if is_rescan:
             rescan_up_to = {level: self.floors.setdefault(level, Floor()).reached_position() for level in levels}
 
-        # Saving these positions lets later rescans start above them. It needs a transaction id, which the poll takes.
+        # Saving these positions lets later rescans start above them.
         take_xid = is_rescan and self._should_save_floors(rescan_up_to)
         rows = self._send_poll(queues, rescan_up_to, lease, is_rescan=is_rescan, take_xid=take_xid)
 
@@ -390,7 +374,6 @@ class Claimer:
                 levels={}, paused=set(), due_in={}, expired_leases=[], ready_levels=set(), new_server=True
             )
 
-        # Work out what the consumer needs to know. Then move the floors and bases, which depends on the ready levels.
         result = _summarize_poll(rows)
         self._update_scan_state(rows, rescan_up_to, result.ready_levels)
         if is_rescan:
@@ -401,7 +384,6 @@ class Claimer:
     def _should_save_floors(self, floors: dict[Level, int]) -> bool:
         """Return whether to save these floors as future bases. An idle worker saves none, and so uses no transaction ids."""
         have_moved = floors != self._last_saved_floors
-        # While a long transaction is open, no saved floors become bases, and they would pile up.
         has_room = len(self._saved_floors) < MAX_SAVED_FLOORS
         return have_moved and has_room
 
@@ -418,8 +400,7 @@ class Claimer:
         statement = claim_sql.POLL
         pool_params = {}
         if self._skipped_tasks is not None:
-            # The process has threads and children, and this claimer ignores the other pool's jobs. Only a rescan
-            # searches the levels for jobs, so other polls send an empty array of tasks to skip.
+            # Only a rescan searches the levels for jobs, so other polls need no tasks to skip.
             statement = claim_sql.POLL_FOR_POOL
             pool_params["skipped"] = self._skipped_tasks() if is_rescan else "{}"
 
@@ -427,13 +408,12 @@ class Claimer:
             **pool_params,
             take_xid=take_xid,
             queues=list(queues),
-            # These five arrays have one element for each level to rescan.
             level_queues=[level.queue for level in rescan_up_to],
             priorities=[level.priority for level in rescan_up_to],
             suspects=[level.suspect for level in rescan_up_to],
             bases=[self.floors[level].base for level in rescan_up_to],
             floors=list(rescan_up_to.values()),
-            below_base=list(self._leased_below_base),  # the ids of the leased jobs that no scan reaches
+            below_base=list(self._leased_below_base),
             lease=f"{lease} seconds",
         )
         return poll_rows.parse(rows)
@@ -447,7 +427,6 @@ class Claimer:
 
     def rescan_soon(self) -> None:
         """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
-        # This monotonic time has always passed.
         self.next_rescan = 0.0
 
     def postpone_rescan(self, until: float) -> None:
@@ -487,17 +466,11 @@ class Claimer:
 
         xid = rows.snapshot.xid
         if xid is not None:
-            # The poll took a transaction id in order to save these positions. Once all older transactions have ended, no
-            # new job can appear there. `_pop_safe_floors()` then returns them, and later rescans start above them.
             self._saved_floors.append(SavedFloors(rescanned_up_to, xid))
             self._last_saved_floors = rescanned_up_to
 
     def _move_scan_starts(self, rows: PollRows, rescanned_up_to: dict[Level, int], ready_levels: set[Level]) -> None:
-        """
-        After a rescan, move each level's two scan starts, so that later scans read fewer dead rows.
-
-        Claims start at the *floor*. Rescans start at the *base*, an earlier floor below which no new job can appear.
-        """
+        """After a rescan, move each level's floor and base, so that later scans read fewer dead rows."""
         safe_floors = self._pop_safe_floors(rows.snapshot.xmin)
         for level, read_up_to in rescanned_up_to.items():
             scan_starts = self.floors[level]

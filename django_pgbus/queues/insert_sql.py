@@ -1,8 +1,8 @@
 """
 The statements that insert new jobs, and move delayed jobs to the messages table.
 
-To *send* a job is to insert it. These statements apply no limit or uniqueness rule: `limits/admission_sql.py` has those
-that do. Each returns the queue position of its ready jobs, which the caller needs to notify the workers.
+They apply no limit or uniqueness rule: `limits/admission_sql.py` has those that do. Each returns the queue position of its
+ready jobs, which the caller needs to notify the workers.
 """
 
 from django_pgbus.postgres import Statement
@@ -20,12 +20,7 @@ SEND = Statement(
 
 
 def _insert_with_id(id: str) -> str:
-    """
-    Return SQL that inserts one ready job with its constraints, under the id that the SQL expression `id` gives.
-
-    `timestamptz_send()` returns the time in binary form, for the caller to decode. That costs the server less than
-    converting it to a number.
-    """
+    """Return SQL that inserts one ready job with its constraints, under the id that the SQL expression `id` gives."""
     return f"""
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
     VALUES ({id}, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
@@ -42,8 +37,8 @@ def send_with_new_id(ctes: str) -> str:
     """
     Return the SQL of SEND_WITH_ID for an id that the same statement allocates.
 
-    The Celery integration uses this to record a task's Celery id and insert its job in one round trip. `ctes` is the text of
-    a WITH clause. It must define `allocated`, which has one row with the column `id`.
+    This lets a feature store a row of its own and insert the job in one round trip. `ctes` is the text of a WITH clause.
+    It must define `allocated`, which has one row with the column `id`.
     """
     return f"WITH {ctes}" + _insert_with_id("(SELECT id FROM allocated)")
 
@@ -142,8 +137,6 @@ SEND_LATER = Statement(
 #   candidate   locks the earliest due jobs of one queue, and skips those that another process is moving
 #   due         deletes the candidates from the delayed table
 #
-# `job()` and `JOB` list the columns that a job keeps when it moves. The new row draws its position by default.
-#
 # The LIMIT over all queues has no ORDER BY, because the sort would read, and so lock, more rows than the LIMIT returns.
 MOVE_DUE = Statement(
     sql=f"""
@@ -177,8 +170,7 @@ MOVE_DUE = Statement(
 # Moves the delayed jobs `ids` to the messages table, whether or not they are due, as for an operator's "Run now".
 # `locked` locks the rows in order of id, so that two such statements cannot deadlock. If a worker is moving one of the
 # jobs, this waits for the row lock and then finds the row gone.
-# `deleted` removes the locked rows, and returns the columns that a job keeps when it moves (`JOB`). The INSERT gives the
-# jobs new queue positions, in order of their due time.
+# The jobs get new queue positions, in order of their due time.
 RUN_NOW = Statement(
     sql=f"""
     WITH locked AS (

@@ -46,8 +46,8 @@ class PollRows:
     """
     The rows of one poll, by kind.
 
-    The poll is given two queue positions for each level. The *floor* is how far claims have advanced. The *base* is the
-    position at or below which no new job can appear. They divide the jobs into three lists.
+    Each level has two queue positions, which divide its jobs into three lists. The floor is how far claims have advanced.
+    The base is the position at or below which no new job can appear.
     """
 
     snapshot: Snapshot

@@ -5,7 +5,7 @@ A purge is a sweep that deletes old rows in batches, oldest first. The index ent
 vacuum. A purge that began each batch at the oldest entry would pass over all of them again, and over every row that it
 must keep. It therefore saves in a `Bookmark` how far it has come.
 
-A purge has *caught up* when a batch has fewer rows than its limit, since nothing is then left to delete for the moment.
+A purge has caught up when a batch has fewer rows than its limit.
 """
 
 from __future__ import annotations
@@ -64,7 +64,6 @@ def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, *
     if has_caught_up:
         times_caught_up += 1
 
-    # Now and then, start again to find the rows that were locked or still needed when the purge passed them.
     must_restart = times_caught_up >= RUNS_PER_RESTART
     if not must_restart:
         reached = max((row.reached for row in rows), default=after)

@@ -65,7 +65,6 @@ def held_by(worker: UUID) -> list[DeliveryIdentity]:
 
 def pause(queue: str, by: str = "") -> None:
     """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
-    # `count()` executes the write. `by` is cut to the size of its column.
     operation_sql.PAUSE.execute(queue=check_name(queue), by=by[:MAX_PAUSED_BY_LENGTH])
 
 
@@ -110,7 +109,6 @@ def _check_until(until: object) -> None:
 
 def resume(queue: str) -> bool:
     """Resume a queue, and return True if it was paused. Locks: queue_states."""
-    # `count()` executes the update, and returns the number of changed rows. That is 0 if the queue was not paused.
     return operation_sql.RESUME.execute(queue=check_name(queue)) > 0
 
 

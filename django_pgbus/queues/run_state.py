@@ -10,7 +10,7 @@ State that a module keeps about a claimed job, and how it crosses to and from a 
     Uploads.of(job).count += 1
 
 A child starts with a copy of the job's `Delivery` and of each `RunState`, so their values must be picklable. A field's
-*direction* says which later changes reach the other process. `worker/pools/child.py` needs no edit for a new field. A
+direction says which later changes reach the other process. `worker/pools/child.py` needs no edit for a new field. A
 field without a direction is an error, because it would work in a thread and silently fail in a child.
 
 To give a child a value, declare it as `WITH_JOB` and set it before the job is sent, at the latest in `ChildGroup._begin()`.
@@ -45,11 +45,7 @@ LOCAL: Final = {"local": True}
 
 
 class Directions(NamedTuple):
-    """
-    The names of a class's fields, by their direction. `worker/pools/child.py` reads them to know what to send and when.
-
-    Each attribute belongs to the constant of the same name above, such as `to_child` to `TO_CHILD`.
-    """
+    """The names of a class's fields, by their direction."""
 
     with_job: tuple[str, ...]
     to_child: tuple[str, ...]
@@ -68,7 +64,7 @@ directions: Final[dict[type, Directions]] = {}
 
 def register_directions(cls: type) -> None:
     """Add a dataclass to `directions`. Raise TypeError if one of its fields has no direction."""
-    all_directions = Directions._fields  # "with_job", "to_child" and so on
+    all_directions = Directions._fields
 
     for declared in fields(cls):
         has_direction = any(direction in declared.metadata for direction in all_directions)

@@ -55,7 +55,6 @@ class StoredStack(RunState):
     They save a write while the stack stays the same, and go into the job's error if it is cancelled by force.
     """
 
-    # `LOCAL` means that changes are not sent to a child of the process pool.
     frames: Sequence[Frame] = field(default=(), metadata=LOCAL)
     worker: str = field(default="", metadata=LOCAL)
 
@@ -71,7 +70,6 @@ def store(frames_by_job: Mapping[Delivery, Sequence[Frame]], worker: str) -> Non
         return
 
     documents = [_as_json(frames_by_job[job]) for job in changed_jobs]
-    # The statement compares identities, so that a job that was claimed again does not get these frames.
     written_ids = {id for (id,) in lease_sql.STORE_STACKS.tuples(**identity_arrays(changed_jobs), frames=documents)}
 
     # The statement skips a job whose row is locked. Remember only what it has written, so that the next call tries again.
@@ -110,7 +108,7 @@ def error_of_cancelled(job: Delivery) -> str | None:
 
     Return None if the cancellation was not forced, or if no frames were stored, as for a short job.
     """
-    was_forced = job.interrupt  # set by `cancel(force=True)`
+    was_forced = job.interrupt
     if not was_forced:
         return None
 

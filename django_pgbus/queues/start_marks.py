@@ -1,12 +1,10 @@
 """
 Remember what a claim has done ahead of a job's start, to save the run a statement.
 
-Before a Celery task runs, the Celery integration checks in the database that the job may start, and records the start.
-Through the hook `jobs.hooks.start_marks`, the claim's statement can do this in advance. The job is then *checked*, and
-also *marked* if its start was recorded. Only a task that must not run twice needs that record.
+Some jobs may start only after a check in the database. A job that must not run twice also needs its start recorded (its
+start mark). Through the hook `jobs.hooks.start_marks`, the claim's statement can do both in advance.
 
-`SplitClaimer` notes the result on each job that it claims. The run reads it to skip its own statement. If a marked job is
-requeued before it runs, the record must be undone, or the job would count as started and never run.
+If a marked job is requeued before it runs, the mark must be undone, or the job would count as started and never run.
 """
 
 from __future__ import annotations
@@ -25,13 +23,12 @@ FRESH_SECONDS: Final = 0.2
 class StartMark(RunState):
     """Attached to a job whose claim has checked that the job may start."""
 
-    # Whether the claim has also recorded the start. `WITH_JOB` sends the value along with the job to its child process.
+    # Whether the claim has also recorded the start.
     is_stored: bool = field(default=False, metadata=WITH_JOB)
 
 
 def note(job: Delivery, *, is_marked: bool | None) -> None:
     """Remember whether the claim has marked this job (True), only checked it (False), or done neither (None)."""
-    # A job that was not checked gets no `StartMark`, which is how `is_checked()` tells.
     if is_marked is not None:
         StartMark(is_stored=is_marked).attach_to(job)
 
@@ -49,7 +46,7 @@ def is_freshly_checked(job: Delivery) -> bool:
     """
     if not is_checked(job):
         return False
-    seconds_since_claim = time.monotonic() - job.held_since  # `held_since` is when the claim was sent.
+    seconds_since_claim = time.monotonic() - job.held_since
     return seconds_since_claim < FRESH_SECONDS
 
 

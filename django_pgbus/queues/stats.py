@@ -1,7 +1,7 @@
 """
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
-Counting is bounded, so no query here scans a million rows. A count is exact up to a *cap* of `MAX_COUNT` rows per queue
+Counting is bounded, so no query here scans a million rows. A count is exact up to a cap of `MAX_COUNT` rows per queue
 or, for ready jobs, per level (a combination of queue, priority and suspect flag). If more than ten queues or levels are
 long, the cap is an equal share of `ROW_BUDGET` instead. A `Count` that exceeds its cap has `more` set, and is shown
 as "10,000+".
@@ -235,8 +235,7 @@ def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # 
 
 def interrupted_ids(ids: Iterable[int]) -> set[int]:
     """Return those of the jobs that were cancelled by force, so that their workers have been asked to interrupt them."""
-    # The statement returns the jobs that have a cancel request, which the table calls a discard request.
-    return {row.id for row in operation_sql.DISCARD_REQUESTS.rows(ids=list(ids)) if row.interrupt_requested}
+    return {row.id for row in operation_sql.CANCEL_REQUESTS.rows(ids=list(ids)) if row.interrupt_requested}
 
 
 def running_ids() -> list[int]:

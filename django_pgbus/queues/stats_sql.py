@@ -1,7 +1,7 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Queues are found with *loose index scans*: a recursive CTE asks the index for the first queue, then for the first one
+Queues are found with loose index scans: a recursive CTE asks the index for the first queue, then for the first one
 after that, and so on. This costs one lookup per queue (or per level) however many jobs there are.
 
 Three parameters bound the work:
@@ -37,8 +37,8 @@ def distinct_queues(name: str, table: str) -> str:
 #   known                    all of these, and the queues that were used recently (`pgbus_levels`) or were ever paused
 #                            (`pgbus_queue_states`)
 #
-# `_PARKED` defines `parked`, the queue of each parked job. The LIMIT on each loose index scan stops its recursion early.
-_KNOWN = f"""{_PARKED},
+# The LIMIT on each loose index scan stops its recursion early.
+_KNOWN_QUEUES = f"""{_PARKED},
     {distinct_queues("delayed", "pgbus_delayed")},
     {distinct_queues("blocked", "parked")},
     {distinct_queues("dead", "pgbus_dead_letters")},
@@ -53,7 +53,7 @@ _KNOWN = f"""{_PARKED},
         LIMIT %(max_queues)s::int
     )"""
 
-# However many queues or levels share the budget, each may count this many rows. One that has more rows is *long*.
+# However many queues or levels share the budget, each may count this many rows. One that has more rows counts as long.
 _MIN_SHARE = 100
 
 # Whether a row of `pgbus_messages` belongs to the row `level` of the query around it.
@@ -120,7 +120,7 @@ QUEUES = Statement(
             ORDER BY queue, priority, suspect
             LIMIT 1
         ) AS next
-    ), {_KNOWN}, levels AS (
+    ), {_KNOWN_QUEUES}, levels AS (
         SELECT * FROM queued LIMIT %(max_queues)s::int
     ), long_levels AS (
         SELECT FROM levels AS level
@@ -218,11 +218,10 @@ QUEUES = Statement(
     """
 )
 
-# Lists the names of up to `max_queues` queues. `queued` has those with ready or running jobs. `known`, which `_KNOWN`
-# defines, adds those that have delayed jobs, parked jobs or dead letters, were used recently, or were ever paused.
+# Lists the names of up to `max_queues` queues.
 NAMES = Statement(
     sql=f"""
-    WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN}
+    WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN_QUEUES}
     SELECT queue FROM known ORDER BY queue
     """
 )
@@ -377,10 +376,8 @@ _PAGE_END = "%(offset)s::int + %(limit)s::int"  # the number of jobs up to the e
 # first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
 #
 # The page ends at the n-th earliest job, where n = offset + limit. One queue could hold all n jobs, but reading n from
-# each queue could read the whole table. The statement therefore first finds a *cutoff*, a due time by which the page must
+# each queue could read the whole table. The statement therefore first finds a cutoff, a due time by which the page must
 # end. The n-th earliest job of any sample is such a cutoff, since more jobs can only make the n-th one earlier.
-#
-# `_PAGE_END` is n, and `_IS_WITHIN_CUTOFF` is true for a job that sorts at or before the cutoff.
 #
 # For example, for a page that ends at job n = 1,000, with 10 queues (`in_delayed`):
 #

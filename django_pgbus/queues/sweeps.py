@@ -3,7 +3,7 @@ The sweeps that repair the queues and delete old jobs. The dispatcher runs them 
 
 Each sweep has a row limit and is safe to run in two processes at once.
 
-A *series* is a job and the jobs that have continued it through restart(). Each one's result names its successor, and
+A series is a job and the jobs that have continued it through restart(). Each one's result names its successor, and
 cancel() follows these links to the latest job. An old job of a series therefore cannot simply be deleted.
 """
 
@@ -57,7 +57,7 @@ def move_overdue() -> int:
     queues = [row.queue for row in level_sql.FIND_DELAYED_QUEUES.rows()]
     # Workers move the due jobs of their own queues. This sweep covers every queue that has delayed jobs.
     moved = queue.move_due(queues, MAX_ROWS_PER_SWEEP)
-    wake.wake_for(moved)  # Notify the workers of the jobs that have become ready.
+    wake.wake_for(moved)
     return len(moved)
 
 
@@ -67,7 +67,6 @@ def delete_unused_levels() -> int:
 
     Locks: levels (skipping).
     """
-    # `count()` executes the DELETE, and returns the number of deleted rows.
     return level_sql.DELETE_UNUSED_LEVELS.execute(limit=MAX_ROWS_PER_SWEEP)
 
 
@@ -83,7 +82,7 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     """
     age = get_settings().ARCHIVE_RETENTION
     if bookmark is None:
-        bookmark = Bookmark()  # Start at the oldest row. A bookmark remembers how far the purge has come.
+        bookmark = Bookmark()
 
     count = _purge(retention_sql.PURGE_ARCHIVE, bookmark, age)
     if count == MAX_ROWS_PER_SWEEP:
@@ -106,7 +105,7 @@ def _purge_inside_series(bookmark: Bookmark, age: float) -> int:
     for _ in range(MAX_SERIES_BATCHES):
         # One transaction keeps the jobs locked from the search until they are deleted.
         deleted_ids = atomically(lambda: _shorten_series(age))
-        _delete_related(deleted_ids)  # such as the jobs' workflow steps
+        _delete_rows_of_features(deleted_ids)
         count += len(deleted_ids)
         if len(deleted_ids) < MAX_ROWS_PER_SWEEP:
             return count
@@ -128,7 +127,6 @@ def _shorten_series(age: float) -> list[int]:
 
     ids = [row.id for row in rows]
     if ids:
-        # `count()` executes the statement, which deletes the jobs and rewrites the results of those that point to them.
         retention_sql.SHORTEN_SERIES.execute(
             ids=ids, kept=list(new_successors), successors=list(new_successors.values())
         )
@@ -146,13 +144,13 @@ def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
 
 
 def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:
-    """Delete jobs older than `age` seconds, then their related rows, such as workflow steps. Return the job count."""
+    """Delete jobs older than `age` seconds, then the features' rows about them. Return the job count."""
     ids = [row.id for row in next_batch(statement, bookmark, age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
-    _delete_related(ids)
+    _delete_rows_of_features(ids)
     return len(ids)
 
 
-def _delete_related(ids: list[int]) -> None:
-    """Let each feature delete its own rows about these deleted jobs, such as the steps of a workflow."""
+def _delete_rows_of_features(ids: list[int]) -> None:
+    """Let each feature delete its own rows about these deleted jobs."""
     for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)

@@ -2,13 +2,13 @@
 Let a repair sweep check waiting rows page by page, and rest while nothing changes.
 
 A repair sweep looks for what a crash or a manual change has left behind, which no index can find. Each run of the sweep
-reads a few pages, and its `Walk` remembers where the next run goes on. A *pass* reads all pages once.
+reads a few pages, and its `Walk` remembers where the next run goes on. A pass reads all pages once.
 
     for after in walk.pages(MAX_PAGES):
         keys = ...  # up to PAGE_SIZE sorted keys that are greater than `after`
         walk.move_past(keys, PAGE_SIZE)
 
-A row that needed no repair cannot need one until something is written. The sweep therefore *rests* once it has checked
+A row that needed no repair cannot need one until something is written. The sweep therefore rests once it has checked
 every row since PostgreSQL's write counters last changed. These counters lag by some seconds and are only a hint, so a
 resting sweep still checks one page in every `RESTING_RUNS_PER_PAGE` runs.
 """
@@ -37,8 +37,8 @@ class Walk(Generic[Key]):
     """
     The position of a sweep in rows that are sorted by a key.
 
-    A *pass* reads all pages once. After a whole pass without a change, the walk *rests*: most runs then read no page.
-    A walk whose rows fit on one page never rests.
+    After a whole pass without a change, the walk rests: most runs then read no page. A walk whose rows fit on one page
+    never rests.
 
     start: a value that sorts before every key.
     tables: the tables, without the prefix `pgbus_`, in which a write counts as a change.
@@ -49,7 +49,7 @@ class Walk(Generic[Key]):
         self.after = start  # the key after which the next page begins
         self._start = start
         self._tables = tables
-        self._watch = watch
+        self._read_other_state = watch
 
         self._has_several_pages = False  # false until a page has shown that the rows do not fit on one
         self._change_indicator: object = None  # the count of writes and the result of `watch`, as last read
@@ -90,8 +90,7 @@ class Walk(Generic[Key]):
         """Return whether every row has been checked since the last change."""
         writes = rows_written(self._tables)
         previous_indicator = self._change_indicator
-        # A change is a write to one of the tables, or a new value of whatever else the sweep depends on (`_watch`).
-        self._change_indicator = (writes, self._watch())
+        self._change_indicator = (writes, self._read_other_state())
 
         # If PostgreSQL does not count writes, anything may have changed, so the walk never rests.
         may_have_changed = writes is None or self._change_indicator != previous_indicator

@@ -207,7 +207,7 @@ def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     may_have_secrets = sensitive_of(task) or may_hold_credentials(payload)
     secrets = secrets_of(task, *decode_leniently(payload)) if may_have_secrets else []
     credentials = masking.credentials_in(payload, readable_of(task))
-    return MaskedPayload(masking.without_quotes({"args": args, "kwargs": kwargs}, credentials), secrets)
+    return MaskedPayload(masking.mask_quoted_secrets({"args": args, "kwargs": kwargs}, credentials), secrets)
 
 
 def masked_event(payload: str, sensitive: tuple[str, ...], readable: tuple[str, ...]) -> MaskedPayload:

@@ -16,7 +16,7 @@ from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.lookup import find_task, require_importable
 
 # Task backends that test and development settings use on purpose. They are matched by class name, because Django and its
 # django-tasks backport each define these classes.
@@ -29,7 +29,7 @@ def check_recurring() -> Iterator[CheckMessage]:
         if declaration.task is None:  # It is an entry of `beat_schedule`, which the support for Celery checks.
             continue
         try:
-            checked_path(declaration.task)
+            require_importable(declaration.task)
         except InvalidTask as error:
             yield Error(
                 f"The schedule {name!r} cannot fire. {error}",

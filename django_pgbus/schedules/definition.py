@@ -14,7 +14,7 @@ from django_pgbus.formats import payload
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 from django_pgbus.tasks.calls import check_arguments
-from django_pgbus.tasks.lookup import checked_path, find_task, task_at
+from django_pgbus.tasks.lookup import find_task, require_importable, task_at
 from django_pgbus.tasks.task import missing_task
 from django_pgbus.utils.reprs import short_repr
 
@@ -42,7 +42,7 @@ class Target:
     @classmethod
     def of(cls, task: AnyTask) -> Target:
         """Return the task's path and the options that `using()` changed. Raises InvalidTask."""
-        path = checked_path(task)
+        path = require_importable(task)
         original = find_task(path)
         return cls(
             path=path,

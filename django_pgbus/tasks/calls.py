@@ -40,7 +40,7 @@ _cached_call_error = lru_cache(maxsize=1024)(call_error)
 
 def prepare_call(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     """Encode a call's arguments, and check that the task, if it is known, accepts them. Raises InvalidPayload."""
-    # `rules.bind()` uses the names to tell whether a key may contain a credential.
+    # The names tell whether a rule's key may contain a credential.
     call = prepare(args, kwargs, with_names=bool(getattr(task, "rules", ())))
     if task is not None:
         check_arguments(task, call.args, call.kwargs)

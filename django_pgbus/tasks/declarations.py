@@ -1,16 +1,13 @@
 """
 Describe this code's tasks for `releases/`, which stores them so that processes with other code can read them.
 
-A `Declaration` has a module and *terms*, which are JSON. There are four kinds:
+A `Declaration` has a module and terms, which are JSON. There are four kinds:
 
     kind        name                 terms
     TASKS       the task's path      its rules, such as {"limit": {"key": true, "to": 4, ...}}
     SIGNATURES  the task's path      its parameters
     MODULES     the module's name    the queues of its tasks, such as {"queues": ["default"]}
     MIDDLEWARE  its context's name   none
-
-A rule that is declared without a key uses the task's *default key*. That is its *first path*: the one that it had before
-any rename, so that jobs from before and after the rename share the key.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """
-Find a task's *default key*, which a rule uses if it was declared without a key.
+Find a task's default key, which a rule uses if it was declared without a key.
 
-It is the task's first path: the one that it had before any rename. Jobs from before and after a rename thus share the key.
+It is the path that the task had before any rename. Jobs from before and after a rename thus share the key.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from django_pgbus.tasks.registry import task_modules
 def of(task: AnyTask) -> str:
     """Return the task's default key. The first call in a process runs one statement."""
     path = task.module_path
-    if path not in task_modules:  # A Celery task has a name instead of a path.
+    if path not in task_modules:  # A feature's task may have a name instead of a path.
         return path
     return first_names.of(TASKS, path)
 

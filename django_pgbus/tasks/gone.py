@@ -34,7 +34,7 @@ def _was_ours(path: str, view: known.View) -> bool:
     declaring = [
         (release, declaration.module)
         for release in view.releases
-        # A Celery task is among the signatures only.
+        # A feature's task may be among the signatures only.
         if (declaration := release.declared(TASKS.name).get(path) or release.declared(call_shapes.KIND).get(path))
     ]
     if not declaring:  # Its module is one that neither `migrate` nor a starting worker imports.

@@ -73,14 +73,14 @@ def _is_written(level: int) -> bool:
     while logger is not None:
         for handler in logger.handlers:
             has_handler = True
-            if level >= handler.level and (settings.DEBUG or not asks_for_debug(handler)):
+            if level >= handler.level and (settings.DEBUG or not requires_debug(handler)):
                 return True
         logger = logger.parent if logger.propagate else None
     # Python gives a record to `lastResort` only if it has found no handler at all.
     return not has_handler and logging.lastResort is not None and level >= logging.lastResort.level
 
 
-def asks_for_debug(handler: logging.Handler) -> bool:
+def requires_debug(handler: logging.Handler) -> bool:
     """Return whether the handler writes only when DEBUG is on."""
     for log_filter in handler.filters:  # noqa: SIM110  (faster than any(), and this runs for every job)
         if type(log_filter) is RequireDebugTrue:

@@ -28,7 +28,7 @@ def find_task(path: str) -> AnyTask:
     try:
         return import_task(path)
     except ImportError:
-        for find_in_feature in features.attributes("lookup", "find_task"):  # such as the Celery tasks, by name
+        for find_in_feature in features.attributes("lookup", "find_task"):
             if (task := find_in_feature(path)) is not None:
                 return cast("AnyTask", task)
         raise
@@ -97,7 +97,7 @@ def has_broken_module(path: str) -> bool:
     return False
 
 
-def checked_path(task: AnyTask) -> str:
+def require_importable(task: AnyTask) -> str:
     """Return the task's dotted path. Raises InvalidTask if a worker would not find this task there."""
     func = task.func
     if func.__module__ == "__main__":

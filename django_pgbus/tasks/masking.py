@@ -37,7 +37,7 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
 
     def __repr__(self) -> str:
         credentials = secrets_in([self.args, self.kwargs], readable=readable_of(self.task))
-        args, kwargs = without_quotes(list(masked(self.task, self.args, self.kwargs)), credentials)
+        args, kwargs = mask_quoted_secrets(list(masked(self.task, self.args, self.kwargs)), credentials)
         return (
             f"<TaskResult {self.id} of {self.task.module_path}: {self.status.value}, "
             f"attempts={self.attempts}, args={args!r}, kwargs={kwargs!r}>"
@@ -116,7 +116,7 @@ def _defaults_of(func: Callable[..., Any]) -> list[tuple[str, Any]]:
     return [(parameter.name, parameter.default) for parameter in parameters if parameter.default is not parameter.empty]
 
 
-def receiving_secrets(
+def parameters_with_secrets(
     task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any], scrub: Callable[[str], str]
 ) -> tuple[str, ...]:
     """
@@ -130,7 +130,7 @@ def receiving_secrets(
         names = parameters_of(task.func, task.takes_context).names_by_position(len(args))
     arguments = [(name or "*", value) for name, value in zip(names, args, strict=True)]
     arguments += kwargs.items()
-    names_with_secrets = [name for name, value in arguments if value_without(value, scrub) != value]
+    names_with_secrets = [name for name, value in arguments if scrubbed_value(value, scrub) != value]
     return tuple(dict.fromkeys(names_with_secrets))  # Several arguments can have the name of *args.
 
 
@@ -144,13 +144,13 @@ def without(text: str, secrets: Iterable[Any]) -> str:
     return Scrubber(secrets)(text)
 
 
-def value_without(value: Any, scrub: Callable[[str], str]) -> Any:
+def scrubbed_value(value: Any, scrub: Callable[[str], str]) -> Any:
     """Return a copy of a JSON value with `scrub` applied to every key, string and number in it."""
     match value:
         case dict():
-            return {scrub(key): value_without(inner, scrub) for key, inner in value.items()}
+            return {scrub(key): scrubbed_value(inner, scrub) for key, inner in value.items()}
         case list():
-            return [value_without(inner, scrub) for inner in value]
+            return [scrubbed_value(inner, scrub) for inner in value]
         case str():
             return scrub(value)
         case bool() | None:
@@ -272,7 +272,7 @@ def masked_by_key(body: Any, names: Collection[str] = (), readable: Collection[s
     return body
 
 
-def without_quotes(body: Any, secrets: Sequence[Any], *, whole: bool = False) -> Any:
+def mask_quoted_secrets(body: Any, secrets: Sequence[Any], *, whole: bool = False) -> Any:
     """
     Return a JSON value in which no string quotes these secrets, as a URL may quote the token that is stored beside it.
 
@@ -294,4 +294,4 @@ def without_quotes(body: Any, secrets: Sequence[Any], *, whole: bool = False) ->
 
 def for_display(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> Any:
     """Return a JSON value with its sensitive keys masked, and its credentials also where another string quotes them."""
-    return without_quotes(masked_by_key(body, names, readable), secrets_in(body, readable=readable))
+    return mask_quoted_secrets(masked_by_key(body, names, readable), secrets_in(body, readable=readable))

@@ -1,8 +1,8 @@
 """
 Validate the option `on_failure`, and describe its task for storage with a job.
 
-With `@task(on_failure=refund)`, `refund` is the *failure task*. If a job ends without success, `failure_tasks/` enqueues
-that task with the same arguments.
+With `@task(on_failure=refund)`, `refund` is the failure task. If a job ends without success, `failure_tasks/` enqueues that
+task with the same arguments.
 """
 
 from __future__ import annotations
@@ -50,7 +50,9 @@ def validate(task: AnyTask) -> None:
         )
     if isinstance(failure_task.run_after, datetime):
         raise InvalidTask(f"{where}: run_after must be a timedelta, counted from the end of the job, got a datetime.")
-    if problem := _misfit(task.func, int(task.takes_context), failure_task.func, int(failure_task.takes_context)):
+    if problem := _call_mismatch(
+        task.func, int(task.takes_context), failure_task.func, int(failure_task.takes_context)
+    ):
         raise InvalidTask(
             f"{where} must accept the same arguments, but {failure_task.func.__name__}() does not ({problem}). "
             "Give it the same parameters and defaults, or add *args and **kwargs."
@@ -67,7 +69,7 @@ def _uses_pgbus(task: AnyTask) -> bool:
 
 
 @lru_cache(maxsize=1024)  # Each using() validates the task again.
-def _misfit(
+def _call_mismatch(
     func: Callable[..., Any], context_count: int, failure_func: Callable[..., Any], failure_context_count: int
 ) -> str | None:
     """
@@ -116,7 +118,6 @@ def described(task: AnyTask | None) -> FailureTask | None:
     failure_task = task_of(task)
     if task is None or failure_task is None:
         return None
-    # These are `expires`, and the options that using() has changed.
     options: dict[str, Any] = options_to_store(failure_task, due=failure_task.run_after)
     if sensitive := _inherited_secrets(task, failure_task):
         options["sensitive"] = sensitive

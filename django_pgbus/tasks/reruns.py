@@ -1,9 +1,9 @@
 """
 Find the reruns of a task's call. For the jobs of event handlers, see `events/reruns.py`.
 
-A *rerun* is a new job with which an operator runs a finished job again. A job and all its reruns make the same *call*,
-which is known by the id of the job that made it first. If job 7 is rerun as 9, and 9 as 12, all three make call 7. The
-action "Run again" uses this to repeat each call only once.
+A rerun is a new job with which an operator runs a finished job again. A job and all its reruns make the same call, which
+is known by the id of the job that made it first. If job 7 is rerun as 9, and 9 as 12, all three make call 7. The action
+"Run again" uses this to repeat each call only once.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def calls_rerun_since(jobs: Sequence[JobDetails], since: datetime, last_id: int)
     """
     # To save work, the statement reads only the jobs above an id. A rerun always has a higher id than its call's first job.
     oldest_call = min(map(call_of, jobs))
-    reruns = _reruns(sql.RERUNS_AFTER, jobs, last_id=max(last_id, oldest_call))
+    reruns = _find_reruns(sql.RERUNS_AFTER, jobs, last_id=max(last_id, oldest_call))
     return {rerun.first for rerun in reruns if rerun.at >= since.timestamp()}
 
 
@@ -51,7 +51,7 @@ def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
     if not rerun_jobs or not ids:
         return set()
     calls_made_first = {call_of(job) for job in rerun_jobs}.intersection(ids)
-    calls_repeated = {rerun.first for rerun in _reruns(sql.RERUNS_AMONG, rerun_jobs, ids=list(ids))}
+    calls_repeated = {rerun.first for rerun in _find_reruns(sql.RERUNS_AMONG, rerun_jobs, ids=list(ids))}
     return calls_made_first | calls_repeated
 
 
@@ -83,17 +83,12 @@ def one_request_at_a_time(seen: datetime) -> Iterator[None]:
         own_connection.close(connection)
 
 
-def _reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:
-    """
-    Run a statement that finds the reruns of the jobs' calls, and return what each one's payload says about it.
-
-    That includes `first`, the id of its call, and `at`, the time of the rerun. `params` are the statement's other
-    parameters, which limit the jobs that it reads.
-    """
+def _find_reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:
+    """Run a statement that finds the reruns of the jobs' calls, and return what each one's payload says about it."""
     rows = statement.rows(
         tasks=list({job.task for job in jobs}),
         first_ids=[str(call_of(job)) for job in jobs],
-        pattern=document.FIRST_JOB_PATTERN,  # a regular expression that extracts `first` from a payload
+        pattern=document.FIRST_JOB_PATTERN,
         **params,
     )
     return [rerun for row in rows if (rerun := document.rerun_in(row.payload))]

@@ -166,7 +166,7 @@ def stored(row: Any, alias: str) -> AnyTaskResult:
             # A forced cancellation may have stored this error already, with the place at which it stopped the job.
             result.errors.append(final_error("cancelled"))
     elif row.state == "succeeded":
-        internals.require(internals.RETURN_VALUE)  # This raises if Django no longer has the private attribute.
+        internals.require(internals.RETURN_VALUE)
         object.__setattr__(result, "_return_value", decode_result(row.result))
     return result
 
@@ -280,7 +280,7 @@ class History:
 
 def used_attempt(entry: dict[str, Any]) -> bool:
     """Return whether the run of a stored error was counted, which it is unless it got an uncounted retry."""
-    # A feature such as a circuit breaker sets "excused". "shortages" counts the retries for a lack of connections, say.
+    # A feature sets "excused". "shortages" counts the retries for a lack of connections, say.
     return not (entry.get("excused") or entry.get("shortages"))
 
 

@@ -3,9 +3,6 @@ Mask secrets in a string, such as a traceback, in linear time.
 
 A secret is recognized in three forms: verbatim, escaped (repr, JSON, HTML, SQL) or encoded (URL, Base64, hexadecimal).
 Fragments of a long secret are masked too, because exceptions often quote only the beginning of a value.
-
-A *form* is a secret as it is or with one kind of escaping. Forms are indexed in *pieces* of up to 32 characters, and a
-*span* is the (start, end) of a match in the text. To *fold* a string is to put it in lower case.
 """
 
 from __future__ import annotations
@@ -45,8 +42,8 @@ class Scrubber:
     """
     A reusable function that masks every string and number found in `secrets`, which are decoded arguments.
 
-    Each *form* of a secret, verbatim or escaped, is cut into *pieces*. A short form is one piece. At each position of the
-    text, the next few characters tell which lengths of pieces to look up.
+    Each form of a secret, verbatim or escaped, is cut into pieces of up to 32 characters. At each position of the text, the
+    next few characters tell which lengths of pieces to look up.
     """
 
     def __init__(self, secrets: Iterable[Any]) -> None:
@@ -262,18 +259,14 @@ def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
     values = list(strings_in(list(secrets)))
     if not values:
         return lambda key: key
-    folded_secrets = {_fold(value).strip() for value in values}
-    joined_secrets = "\x00".join(folded_secrets)  # One search covers them all. No key contains NUL.
-    return partial(_masked_key, folded_secrets, joined_secrets, Scrubber(values))
+    lowercase_secrets = {_lowercase(value).strip() for value in values}
+    joined_secrets = "\x00".join(lowercase_secrets)  # One search covers them all. No key contains NUL.
+    return partial(_masked_key, lowercase_secrets, joined_secrets, Scrubber(values))
 
 
-def _masked_key(folded_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
-    """
-    Return `key` with its secrets masked. `key_masker()` prepares the other arguments.
-
-    `folded_secrets` has the secrets in lower case, and `joined_secrets` has the same in one string.
-    """
-    secret_indexes = _secret_indexes(_fold(key), folded_secrets, joined_secrets)
+def _masked_key(lowercase_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
+    """Return `key` with its secrets masked. `key_masker()` prepares the other arguments."""
+    secret_indexes = _secret_indexes(_lowercase(key), lowercase_secrets, joined_secrets)
     if secret_indexes:
         parts = []
         for index, character in enumerate(key):
@@ -285,28 +278,28 @@ def _masked_key(folded_secrets: set[str], joined_secrets: str, scrub: Scrubber, 
     return scrub(key)  # The key may still contain an encoded secret.
 
 
-def _secret_indexes(folded_key: str, folded_secrets: set[str], joined_secrets: str) -> set[int]:
+def _secret_indexes(lowercase_key: str, lowercase_secrets: set[str], joined_secrets: str) -> set[int]:
     """Return the indexes of the key's characters that belong to a secret."""
     indexes: set[int] = set()
 
     # Any fragment of a long secret is masked.
-    for start in range(len(folded_key) - _FRAGMENT_LENGTH + 1):
-        if folded_key[start : start + _FRAGMENT_LENGTH] in joined_secrets:
+    for start in range(len(lowercase_key) - _FRAGMENT_LENGTH + 1):
+        if lowercase_key[start : start + _FRAGMENT_LENGTH] in joined_secrets:
             indexes.update(range(start, start + _FRAGMENT_LENGTH))
 
     # A secret that is shorter than a fragment is masked wherever all of it appears.
     for length in range(MIN_SECRET_LENGTH, _FRAGMENT_LENGTH):
-        for start in range(len(folded_key) - length + 1):
-            if folded_key[start : start + length] in folded_secrets:
+        for start in range(len(lowercase_key) - length + 1):
+            if lowercase_key[start : start + length] in lowercase_secrets:
                 indexes.update(range(start, start + length))
 
     # A very short secret is masked only where it is a whole word.
-    for word in _WORD.finditer(folded_key):
-        if word[0] in folded_secrets:
+    for word in _WORD.finditer(lowercase_key):
+        if word[0] in lowercase_secrets:
             indexes.update(range(word.start(), word.end()))
     return indexes
 
 
-def _fold(text: str) -> str:
+def _lowercase(text: str) -> str:
     """Return the text in lower case, with its length unchanged."""
     return text.replace("\u0130", "i").lower()  # lower() would turn this dotted capital I into two characters.

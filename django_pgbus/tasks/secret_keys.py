@@ -4,7 +4,7 @@ Hide uniqueness and concurrency keys that contain a sensitive argument.
 Such a key is stored unchanged, so that jobs from every release compete for the same lock. Operators see a masked name.
 Admin links and MCP responses use an encrypted reference, which only a process with the project's SECRET_KEY can decrypt.
 
-A reference is "masked:", followed by a tag and the encrypted key in URL-safe Base64 without padding. The *tag* is an HMAC
+A reference is "masked:", followed by a tag and the encrypted key in URL-safe Base64 without padding. The tag is an HMAC
 of the key. It proves that the reference is ours, and it selects the bytes with which the key is XORed.
 """
 

@@ -13,7 +13,7 @@ from django_pgbus.formats.payload import Payload, prepare
 from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
-from django_pgbus.tasks.lookup import checked_path
+from django_pgbus.tasks.lookup import require_importable
 
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 
@@ -42,7 +42,7 @@ def checked_call(call: Any, where: str, *, prepended_args: int | None = 0) -> Ch
             "Set the task's `backend` option to an alias of PgbusBackend, in tests too."
         )
     try:
-        path = checked_path(task)
+        path = require_importable(task)
         payload = prepare(args, kwargs)
         if prepended_args is not None:
             check_arguments(task, [None] * prepended_args + payload.args, payload.kwargs)

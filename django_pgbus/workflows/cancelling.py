@@ -25,7 +25,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues import wake
 from django_pgbus.tasks import create, default_keys, middleware
-from django_pgbus.tasks.masking import receiving_secrets
+from django_pgbus.tasks.masking import parameters_with_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import compensations, store
 from django_pgbus.workflows.calls import CallLike, checked_call
@@ -150,7 +150,7 @@ def _job_of(run: WorkflowRun, call: CallLike) -> NewJob:
     task, _, backend, payload = checked_call(call, "call")
     backend.validate_task(task)
     scrub = scrubber_of(run.delivery)
-    sensitive = receiving_secrets(task, payload.args, payload.kwargs, scrub) if scrub else ()
+    sensitive = parameters_with_secrets(task, payload.args, payload.kwargs, scrub) if scrub else ()
     document = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
     default_keys.prepare(task)
     [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], document)

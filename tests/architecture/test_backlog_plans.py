@@ -52,7 +52,7 @@ EXEMPT = (
     "concurrency.sql.UNUSED",
     "queues.claim_sql.POLL",
     "queues.claim_sql.POLL_FOR_POOL",
-    "queues.lease_sql.ANY_LAPSED",
+    "queues.lease_sql.ANY_LEASE_EXPIRED",
     "queues.level_sql.DELETE_UNUSED_LEVELS",
     "worker.sql.IN_USE",
     # These go through the backlog on purpose, to purge or move a queue, or to list the jobs of a test.

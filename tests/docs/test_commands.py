@@ -424,7 +424,7 @@ def test_the_declared_limit_is_restored(shop, stuck_key, command):
 @commands(STUCK_JOBS, "cancel 130 --force")
 def test_the_holder_is_cancelled_by_force(stuck_key, command):
     run(command, {"130": stuck_key.holder})
-    assert operation_sql.DISCARD_REQUESTS.row(ids=[stuck_key.holder]).interrupt_requested
+    assert operation_sql.CANCEL_REQUESTS.row(ids=[stuck_key.holder]).interrupt_requested
 
 
 @commands(STUCK_JOBS, "release KEY")

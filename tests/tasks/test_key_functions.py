@@ -226,7 +226,7 @@ def test_a_drop_for_another_task_is_logged_once(caplog):
 
 
 def test_a_renamed_task_is_not_another_task(caplog):
-    shared_keys.report_drop(sync.module_path, 1, f"{__name__}.old_sync")
+    shared_keys.report_if_key_is_shared(sync.module_path, 1, f"{__name__}.old_sync")
     assert not caplog.messages
 
 

@@ -28,7 +28,7 @@ from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.credentials import may_hold_credentials
-from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.lookup import find_task, require_importable
 from django_pgbus.tasks.policy import sensitive_of
 from django_pgbus.utils.reprs import short_repr, shorten
 
@@ -110,7 +110,7 @@ class Examiner:
             raise MessageRefused(f"The task {path} cannot be imported ({type(error).__name__}: {error}).") from None
         if not isinstance(backend := task.get_backend(), PgbusBackend):
             raise MessageRefused(f"The task {path} must use a PgbusBackend, but uses {type(backend).__name__}.")
-        checked_path(task)  # This raises if a worker could not import the task.
+        require_importable(task)
         self._tasks[path] = task
         self._takes_locks[path] = any(rule.locks_at_enqueue for rule in rules.rules_of(task))
         return task

@@ -14,7 +14,7 @@ from typing import Any, Final
 from django_pgbus.reporting.masking import (
     ELLIPSIS,
 )
-from django_pgbus.tasks.masking import MASK, value_without
+from django_pgbus.tasks.masking import MASK, scrubbed_value
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links
 from django_pgbus.workflows.children_sql import STORED_LINKS
@@ -81,7 +81,7 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
     if arguments is None:  # Its task cannot be imported, or its arguments cannot be read.
         return MASK
 
-    args, kwargs = (value_without(part, Scrubber(secrets)) for part in arguments)
+    args, kwargs = (scrubbed_value(part, Scrubber(secrets)) for part in arguments)
     texts = [json.dumps(argument, ensure_ascii=False) for argument in args]
     if link.takes_result:  # The first argument is a placeholder for the previous link's result.
         texts[:1] = [ELLIPSIS]

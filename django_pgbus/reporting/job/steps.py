@@ -21,7 +21,14 @@ from django_pgbus.reporting.masking import (
     UNREADABLE,
     Contents,
 )
-from django_pgbus.tasks.masking import MASK, credentials_in, masked_by_key, secrets_in, value_without, without_quotes
+from django_pgbus.tasks.masking import (
+    MASK,
+    credentials_in,
+    mask_quoted_secrets,
+    masked_by_key,
+    scrubbed_value,
+    secrets_in,
+)
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
@@ -196,7 +203,7 @@ def masked_value(stored: str, scrub: Scrubber, readable: Sequence[str], *, is_er
         try:
             value = json.loads(text)
             shown = masked_by_key(without_details(value) if is_error else value, readable=readable)
-            return value_without(without_quotes(shown, secrets_in(value, readable=readable)), scrub)
+            return scrubbed_value(mask_quoted_secrets(shown, secrets_in(value, readable=readable)), scrub)
         except (*UNREADABLE, KeyError, AttributeError):  # Malformed details raise the last two.
             continue
     return MASK

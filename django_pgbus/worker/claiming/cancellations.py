@@ -59,7 +59,7 @@ class Cancellations:
         if not jobs_by_identity:
             return
 
-        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs_by_identity.values()]):
+        for request in operation_sql.CANCEL_REQUESTS.rows(ids=[job.id for job in jobs_by_identity.values()]):
             job = jobs_by_identity.get((request.id, request.delivery, request.claimed_at))
             if job is None:
                 continue  # The job has been claimed again since, and the cancel request is for that run.

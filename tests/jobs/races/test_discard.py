@@ -169,7 +169,7 @@ def test_a_bulk_discard_reports_the_outcome_of_each_job():
 
 def test_a_discard_takes_its_locks_in_order():
     """Inside a caller's transaction all of them are held at the same time: the line first, then the delayed."""
-    order = ["DISCARD_READY", "MARK_DISCARD", "DISCARD_DELAYED"]
+    order = ["DISCARD_READY", "REQUEST_CANCEL", "DISCARD_DELAYED"]
     ids = put(2)
     _running, later = claim()
     snooze(later)
