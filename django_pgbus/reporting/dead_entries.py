@@ -143,4 +143,4 @@ def sample_of(group: EntryGroup) -> tuple[int | None, str]:
     if payload is None and row.may_read_log:
         payload = stats.payloads(row.stream_id, [group.sample_id], MAX_PREVIEWED_BYTES).get(group.sample_id)
     contents = Contents(code, payload)
-    return row.position, message_in(contents.text(row.traceback), group.exception)
+    return row.position, message_in(contents.mask_text(row.traceback), group.exception)

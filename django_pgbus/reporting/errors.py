@@ -277,7 +277,7 @@ def _masked_tracebacks(*, dead_ids: list[int], retrying_ids: list[int]) -> dict[
 
     # A payload is needed only to learn the values of its sensitive arguments.
     payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=list(code_by_id))) if jobs else {}
-    return {job.id: Contents(code_by_id[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
+    return {job.id: Contents(code_by_id[job.id], payloads.get(job.id)).mask_text(job.traceback) for job in jobs}
 
 
 def _scan_tables(filter: JobFilter, cursor: str, seconds: float) -> list[TableScan]:

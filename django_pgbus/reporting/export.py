@@ -50,7 +50,7 @@ def last_traceback(job: ListedJob, contents: Contents) -> str:
     """Return the masked end of the job's last traceback. That of a dead letter is shown even if its code is missing."""
     if job.place == stats.DEAD:
         return contents.attempts[0].traceback
-    return contents.text(job.traceback or "")
+    return contents.mask_text(job.traceback or "")
 
 
 def _row_values(job: ListedJob, contents: Contents) -> list[Any]:

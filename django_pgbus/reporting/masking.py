@@ -281,7 +281,7 @@ class Contents:
     def _scrubber(self) -> Scrubber:
         return Scrubber(self.secrets or ())
 
-    def text(self, text: str) -> str:
+    def mask_text(self, text: str) -> str:
         """Return a traceback or a message without the secrets. Call this before shortening the text."""
         # With unknown secrets, any part of the text may be one. Only a worker's own message, such as "The task ... cannot
         # be imported", is known to be safe.
@@ -304,7 +304,7 @@ class Contents:
         return AttemptInfo(
             number=entry["attempt"] if type(entry.get("attempt")) is int else None,
             exception=exception_class(entry.get("exception")),
-            traceback=self.text(traceback) if self.code.importable else traceback,
+            traceback=self.mask_text(traceback) if self.code.importable else traceback,
             worker=str(entry.get("worker") or ""),
             started_at=_utc(entry.get("started_at")),
             failed_at=_utc(entry.get("failed_at")),

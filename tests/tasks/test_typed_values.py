@@ -221,7 +221,7 @@ def test_admin_and_mcp_show_the_text_and_mask_secrets(kind):
     stored = encode([BORN, {ID: Decimal("1.10")}], {}).replace('"date"', f'"{kind}"')
     contents = Contents(Code("task", leaks), stored)
     assert contents.document["args"] == [MASK, {str(ID): "1.10"}]
-    assert contents.text(str(BORN)) == MASK
+    assert contents.mask_text(str(BORN)) == MASK
 
     event = f'{{"payload":{encode_payload({ID: BORN})},"headers":{{}}}}'.replace('"date"', f'"{kind}"')
     handler = handler_at("django_pgbus.testing.events.nobody")

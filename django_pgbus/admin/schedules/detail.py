@@ -41,7 +41,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
     contents = Contents(Code("task", task), schedule.payload)
     # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
-    schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)
+    schedule.error = formatting.printable(contents.mask_text(schedule.error), formatting.MAX_CHARACTERS)
     return {
         "title": formatting.printable(schedule.name),
         "crumb": formatting.printable(schedule.name),

@@ -57,7 +57,7 @@ class JobView(Contents):
         super().__init__(code_at(job.task, job.topic, job.event_id), job.payload, job.errors)
         self.job = job
         self.step = step
-        self.keys: Constraints = constraints.parse_or_empty(job.constraints)
+        self.constraints: Constraints = constraints.parse_or_empty(job.constraints)
 
     @cached_property
     def snapshot(self) -> SystemSnapshot:
@@ -124,7 +124,7 @@ class JobView(Contents):
     def progress(self) -> JobProgress | None:
         """Return the progress that the job last reported, if any."""
         reported = reporting.read([self.job.id]).get(self.job.id)
-        return replace(reported, message=self.text(reported.message)) if reported else None
+        return replace(reported, message=self.mask_text(reported.message)) if reported else None
 
     @cached_property
     def stack(self) -> stacks.Stack | None:

@@ -121,6 +121,6 @@ def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
             SkippedSlots(first=skip.first, last=skip.last, count=skip.count, reason=skip.reason, job_id=skip.job_id)
             for skip in schedule.skips
         ],
-        error=payloads.text(contents.text(schedule.error), show=show_payload),
+        error=payloads.text(contents.mask_text(schedule.error), show=show_payload),
         error_at=schedule.error_at,
     )
