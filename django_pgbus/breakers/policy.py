@@ -39,7 +39,7 @@ class CircuitBreaker(Rule):
     decorator = "circuit_breaker"
     example = "CircuitBreaker(on=ConnectionError)"
     phrase = "has a circuit breaker"
-    covers_backlog = True  # The breaker also applies to jobs that were enqueued before a deploy added it.
+    applies_to_older_jobs = True  # The breaker also applies to jobs that were enqueued before a deploy added it.
 
     on: ExceptionClasses
     key: Key | None = None

@@ -31,7 +31,7 @@ from django_pgbus.postgres.tenants import public_schema
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
 from django_pgbus.tasks import results, tenant_keys
-from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
@@ -116,7 +116,7 @@ def _tenant_of(request: HttpRequest) -> str | None:
 def _subject(reference: Any) -> Subject:
     if isinstance(reference, Batch):
         return Subject(batch=reference.id)
-    if isinstance(reference, TaskResult) and is_foreign(reference):  # The id is from another task backend.
+    if isinstance(reference, TaskResult) and is_of_other_backend(reference):  # The id is from another task backend.
         return Subject()
     # A string that is no job id may be a Celery task's id. If Celery is not set up, the subject is empty.
     if isinstance(reference, str) and results.parsed_id(reference) is None:

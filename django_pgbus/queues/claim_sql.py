@@ -83,12 +83,12 @@ CLAIM = Statement(
 )
 
 
-def with_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]]) -> Statement:
+def inline_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]]) -> Statement:
     """
     Return the statement with each parameter in `task_sets` replaced by a literal set of task names.
 
-    A set is written as the keys of a jsonb object, so the SQL tests membership with the `?` operator. PostgreSQL reads
-    a literal once, when it prepares the statement, instead of on every claim.
+    PostgreSQL then reads the names once, when it prepares the statement, instead of on every claim. A set is written as
+    the keys of a jsonb object, so `%(skipped)s::jsonb ? task` becomes `'{"shop.charge":null}'::jsonb ? task`.
     """
     literals = {name: _set_literal(tasks) for name, tasks in task_sets.items()}
 
@@ -104,8 +104,8 @@ def _set_literal(tasks: Iterable[str]) -> str:
     """Return the SQL literal of a JSON object whose keys are these tasks, such as '{"shop.charge":null}'."""
     text = json.dumps(dict.fromkeys(tasks), ensure_ascii=False, separators=(",", ":"))
 
-    # Use JSON escapes for %, which the driver would take for a placeholder, and for the Unicode line breaks, at which
-    # `Statement.sent` would split the text.
+    # The driver would take % for a placeholder. The others are Unicode line breaks, which would not survive when
+    # `Statement.sent` splits the SQL into lines. JSON can escape them all.
     for character in "%\x85\u2028\u2029":
         text = text.replace(character, f"\\u{ord(character):04x}")
     return Literal(text).as_string()
@@ -115,7 +115,7 @@ def _lock_ready_jobs(pool: str, extra_condition: str = "") -> str:
     """
     Return the query that locks ready jobs for one pool, level by level, and passes over the tasks of the other pool.
 
-    The tasks to skip come in two parameters: `*_skipped_inlined`, which `with_task_sets()` writes into the SQL, and
+    The tasks to skip come in two parameters: `*_skipped_inlined`, which `inline_task_sets()` writes into the SQL, and
     `*_skipped_not_inlined` for those that the worker has learned of since it started. The CASE hides both from the planner,
     so that the plan does not depend on which tasks were frequent at the last ANALYZE.
 

@@ -204,4 +204,4 @@ def _wake(streams: dict[int, int], *, coalesced: bool) -> None:
         coalescing_key = ("stream", stream)
         notification = ["stream", stream]
         added.append((coalescing_key, position, notification))
-    wake.notify_of_commit(added, coalesced=coalesced)
+    wake.notify_of_commit(added, may_skip=coalesced)

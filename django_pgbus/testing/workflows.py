@@ -12,7 +12,7 @@ from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import ANY_QUEUE, database
 from django_pgbus.jobs import replaced
 from django_pgbus.tasks import results
-from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.testing import sql
 from django_pgbus.testing.claiming import skip_next_delay, skip_rate_waits
 from django_pgbus.testing.inline import run_all
@@ -116,7 +116,7 @@ def _job_ids(result: object) -> list[int]:
             f"result must be the value that enqueue() returned, got {type(result).__name__}. Write "
             "run_workflow(my_task.enqueue(...))."
         )
-    if is_foreign(result):
+    if is_of_other_backend(result):
         raise ValueError(
             f"run_workflow() needs a job of a PgbusBackend, got a result of backend {result.backend!r}. Use "
             "PgbusBackend in the TASKS setting of your tests."

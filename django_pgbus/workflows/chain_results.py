@@ -30,7 +30,7 @@ from django_pgbus.exceptions import JobNotUnique
 from django_pgbus.formats.payload import Payload
 from django_pgbus.jobs import operations
 from django_pgbus.tasks import results
-from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.workflows import links
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
@@ -170,8 +170,8 @@ def chain_status(link: TaskResultStatus, position: int, length: int) -> TaskResu
 def get_chain(result_or_id: AnyTaskResult | str | int) -> ChainResult:
     """Return the chain that a job belongs to. Raises TaskResultDoesNotExist if the job is not stored or is not a link."""
     id = results.job_id_of(result_or_id)
-    is_of_other_backend = isinstance(result_or_id, TaskResult) and is_foreign(result_or_id)
-    job = None if id is None or is_of_other_backend else operations.find(id)
+    is_foreign = isinstance(result_or_id, TaskResult) and is_of_other_backend(result_or_id)
+    job = None if id is None or is_foreign else operations.find(id)
     # A job with a topic delivers an event, and its payload has another format.
     stored = None if job is None or job.topic is not None else links.chain_in(job.payload)
     if stored is None:

@@ -38,7 +38,7 @@ from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.queues.message import current_job
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
-from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.job_credentials import JobCredentials
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
@@ -429,7 +429,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
 
     A call of step() is listed once its function has returned or its error is stored. Sensitive values are not masked.
     """
-    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+    if isinstance(result_or_id, TaskResult) and is_of_other_backend(result_or_id):
         return []
     id = results.job_id_of(result_or_id)
     if id is None:

@@ -88,7 +88,7 @@ def test_a_claimed_job_gains_a_new_rule_in_its_own_tenant(select):
     Message.objects.update(constraints=constraints.Constraints(requires=frozenset({UNBOUND_RULES})).text())
     select(None)
     job = queueing.claim_one(worker=UNREGISTERED_WORKER)
-    late_binding.bind_late({job: late_binding.gained_constraints(job, [{"id": 1}], {})})
+    late_binding.store_gained_constraints({job: late_binding.gained_constraints(job, [{"id": 1}], {})})
     assert [rule.key for rule in constraints.read(operations.find(id).constraints).rules] == ["acme:inbox-1"]
 
 

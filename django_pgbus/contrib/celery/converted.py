@@ -80,7 +80,7 @@ class RunnableConvertedTask(RunnableTask):
         # The job may have been sent before the conversion, without the task's rules, so have the worker add them. That is
         # needless for a rule that applies to older jobs anyway, such as a rate limit.
         stored_constraints = constraints.read(job.constraints)
-        if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored_constraints)):
+        if any(not rule.applies_to_older_jobs for rule in rules.missing(self.rules, stored_constraints)):
             job.constraints = stored_constraints.requiring(UNBOUND_RULES).text()
 
 

@@ -69,7 +69,7 @@ class Rate(Rule):
     decorator = "limits_rate"
     example = "Rate(to=100, per=60)"
     phrase = "has a rate limit"
-    covers_backlog = True  # The limit also applies to jobs that were enqueued before a deploy added it.
+    applies_to_older_jobs = True  # The limit also applies to jobs that were enqueued before a deploy added it.
 
     to: int
     per: float | timedelta

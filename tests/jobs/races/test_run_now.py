@@ -74,7 +74,7 @@ def test_run_now_reports_the_outcome_of_each_job():
 
 @pytest.mark.needs_session("it is woken by a notification", listen="none")
 def test_run_now_notifies_an_idle_worker(monkeypatch):
-    monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
+    monkeypatch.setattr(wake, "is_due_soon", lambda seconds: seconds < 60)
     id = later()
     with a_worker(poll=30.0) as worker:
         until(lambda: worker.process._consumer._claimer.floors)
