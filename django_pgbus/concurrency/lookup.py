@@ -41,7 +41,7 @@ def jobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
     if problem := count_problem("limit", limit, MAX_JOBS):
         raise ValueError(f"{problem}.")
     try:
-        # A renamed task keeps its old path as its default key, so `meant_by()` turns the new path into the old one.
+        # A renamed task keeps its old path as its default key.
         stored_key = stored(default_keys.meant_by(key, Limit.option))
         rows = lookup_sql.JOBS_OF_KEY.rows(key=stored_key, limit=limit, **_tenant_params(limit))
     except SynchronousOnlyOperation as error:
@@ -67,9 +67,8 @@ def _tenant_params(limit: int) -> dict[str, Any]:
     """
     Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants.
 
-    The statement reads three lists: the slots' holders, the due parked jobs, and the parked jobs that are due later.
-    `reach` is how many rows it reads of each list before it filters them by tenant. Without tenants, it drops no row, so
-    `limit` rows are enough.
+    `reach` is how many holders, due jobs and later jobs it reads before it filters them by tenant. Without tenants, it drops
+    no row, so `limit` rows are enough.
     """
     for name, middleware in installed().items():
         if isinstance(middleware, TenantAware):

@@ -1,7 +1,7 @@
 """
 What a release declares about its event handlers. See `releases/`.
 
-A handler's *terms* are the options that a release stores for it. Its name is its `name=`, or else its dotted path.
+A release stores each handler's options (`Terms`) under its `name=`, or else under its dotted path.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 
-# When `_resolve()` looks for another release's handler, it may import a module, which registers all handlers in it. They
+# When `_own_name_of()` looks for another release's handler, it may import a module, which registers all handlers in it. They
 # are listed here by path and left out of this release, because the module may be a stale file from before a rollback.
 _imported_for_lookup: Final[dict[str, Handler]] = {}
 
@@ -89,7 +89,7 @@ def _import_for_lookup(path: str) -> Handler | None:
     return handler
 
 
-def _resolve(name: str, declaration: Declaration | None) -> str | None:
+def _own_name_of(name: str, declaration: Declaration | None) -> str | None:
     """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
     # Import first, because that may register a handler with this `name=`, which wins over whatever the old path leads to.
     handler_at_path = _import_for_lookup(path_of(name, declaration))
@@ -130,7 +130,7 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
 HANDLERS: Final[Kind] = Kind(
     name="handler",
     declared=_declared,
-    resolve=_resolve,
+    resolve=_own_name_of,
     stored=_subscribed_names,
     # A job whose topic matches none of its handler's patterns in this code can wait for another release. This tells
     # whether that release's patterns match the topic.

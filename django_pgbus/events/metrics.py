@@ -16,7 +16,7 @@ COPIES: Final = Metric(
 
 
 def read_events(readings: Readings) -> None:
-    """Set readings that are lower bounds if a table has more than `stats.MAX_COUNT` copies."""
+    """Count the handler jobs by state. A count is a lower bound if its table has more than `stats.MAX_COUNT` of them."""
     counts = stats.counts()
     for state in ("ready", "running", "delayed", "parked", "dead"):
         readings.set(COPIES, getattr(counts, state), state)

@@ -1,7 +1,7 @@
 """
 Identify a handler under all of its names.
 
-A handler's *first name* is the name that it had before its first rename. Its event claims are stored under that name.
+A handler's first name is the name that it had before its first rename. Its event claims are stored under that name.
 For example, after `shop.audit` is renamed to `shop.log` and kept as an alias, new claims still say `shop.audit`.
 """
 

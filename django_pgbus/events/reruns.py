@@ -1,7 +1,7 @@
 """
 Make one handler handle an event again, at an operator's request.
 
-A *rerun* leaves the handler's completed claim in place, so duplicates are skipped whatever becomes of the rerun. While it
+A rerun leaves the handler's completed claim in place, so duplicates are skipped whatever becomes of the rerun. While it
 runs, it holds a claim under another name (see `processed_events.RERUN_SUFFIX`), for which other reruns wait.
 """
 

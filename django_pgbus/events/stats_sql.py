@@ -8,8 +8,7 @@ that the caller can tell whether there are more. An inner ORDER BY follows an in
 A handler with a name is stored under that name, so `named` lists the names of those whose path contains `text`.
 
 An event claim is pending until it has a `completed_at`. A pending claim is `silent` if its own lease and that of its job
-(`holder`) have both expired, which means that its worker has stopped sending heartbeats. `LEASES_CAN_EXPIRE` is false for
-the length of one lease after PostgreSQL starts, because no worker could renew a lease while it was down.
+(`holder`) have both expired, which means that its worker has stopped sending heartbeats.
 """
 
 from django_pgbus.postgres import Statement

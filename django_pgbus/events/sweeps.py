@@ -64,8 +64,6 @@ def purge_counts() -> int:
     return sql.PURGE_COUNTS.execute(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
-# A sweep that handles `batch` rows runs again at once, since more may be left. With `resumes`, it is passed a `Bookmark` to
-# continue where it stopped. `needs` names a condition in `sql.IN_USE`, and the sweep is skipped while that is false.
 SWEEPS: Final = (
     Sweep("reconcile subscriptions", interval=10, function=reconciling.reconcile, needs="subscriptions_in_deploy"),
     # An old release can also expire while no deploy is in progress, which ends its subscriptions.

@@ -18,7 +18,7 @@ _UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a
 
 
 def parse_event_id(text: str) -> UUID | None:
-    """Return None unless the text is a UUID, in any form. Unlike `id_from_text()`, this never hashes the text."""
+    """Return the UUID that the text spells in any form, or None. Unlike `id_from_text()`, this never hashes the text."""
     try:
         return UUID(text.strip())
     except ValueError:

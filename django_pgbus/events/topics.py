@@ -41,7 +41,7 @@ def check_topic(topic: object) -> str:
     if not isinstance(topic, str):
         raise InvalidTopic(f"topic must be a string, got {type(topic).__name__}.")
     text = str.__str__(topic)  # For a member of a (str, Enum) class, str() would return its name instead of its value.
-    if problem := _problem(text):
+    if problem := _topic_problem(text):
         raise InvalidTopic(f"The topic {_quoted(text)} {problem}.")
     return text
 
@@ -58,11 +58,11 @@ def _compiled(pattern: str) -> Pattern:
     words = pattern.split(".")
     # Replace each wildcard with an ordinary word, so that the pattern can be validated as a topic.
     as_topic = ".".join("x" if word in {ONE_WORD, ANY_WORDS} else word for word in words)
-    if problem := _problem(as_topic):
+    if problem := _topic_problem(as_topic):
         raise InvalidTopic(
             f"The pattern {_quoted(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
         )
-    words = _without_repeated_any(words)
+    words = _without_repeated_hashes(words)
     wildcard_indexes = [index for index, word in enumerate(words) if word in {ONE_WORD, ANY_WORDS}]
     prefix = words[: wildcard_indexes[0]] if wildcard_indexes else words
     suffix = words[wildcard_indexes[-1] + 1 :] if wildcard_indexes else words
@@ -74,7 +74,7 @@ def _compiled(pattern: str) -> Pattern:
     )
 
 
-def _without_repeated_any(words: list[str]) -> list[str]:
+def _without_repeated_hashes(words: list[str]) -> list[str]:
     """Shorten each "#.#" to "#", which matches the same topics."""
     kept_words = words[:1]
     for word in words[1:]:
@@ -124,7 +124,7 @@ def _word_regex(word: str) -> str:
     return {ONE_WORD: r"\.[^.]+", ANY_WORDS: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 
-def _problem(text: str) -> str | None:
+def _topic_problem(text: str) -> str | None:
     """Return why a topic is invalid, as the end of a sentence, or None if it is valid."""
     if not text:
         return "is empty"

@@ -1,9 +1,8 @@
 """
 Keep an expired job from refusing a new one: the enqueue takes its key or slot, and archives it.
 
-`admission.py` calls this module from the enqueuing thread. After a refusal, it looks for expired holders with `examine()`.
-If there are any, it tries the enqueue again, and archives them first. A *holder* is here any job that can cause a refusal:
-one that has the uniqueness key or a slot, or that is parked for a slot and so counts towards the limit.
+After a refusal, `admission.py` looks for expired holders. If there are any, it archives them and tries the enqueue again.
+A job that is parked for a slot counts as a holder here, because it counts towards the limit.
 
 A worker checks the deadline after each claim. A job that is seen waiting after its deadline, or that was claimed after it,
 therefore never starts, and needs neither key nor slot. So the enqueue never waits for such a job's row. If a worker has
@@ -113,8 +112,8 @@ def archive_ready_and_delayed(expired: dict[int, datetime]) -> list[EndedJob]:
 
 def free_slots_and_archive_parked(expired: dict[int, datetime]) -> list[EndedJob]:
     """Free the slots of `expired`, and archive the parked ones. Locks: semaphore_slots, blocked_executions (skipping)."""
-    # `free()` returns the slots' concurrency keys. Parked jobs get any slot that the new jobs leave unused.
-    promote_parked_after_commit(semaphore_slots.free(sorted(expired)))
+    freed_semaphores = semaphore_slots.free(sorted(expired))
+    promote_parked_after_commit(freed_semaphores)  # Parked jobs get any slot that the new jobs leave unused.
     return _archive(sql.ARCHIVE_PARKED, expired)
 
 

@@ -4,8 +4,8 @@ Claim the job that a test runs next.
 A test has no worker and cannot wait. So these functions also do the work of commit hooks and of the worker's loops, and
 can skip a delay by making its job due now.
 
-A `queue_group` selects the queues to serve. `skipped_breaker_waits` counts, for each circuit breaker's key, how many of its
-waits have been skipped, so that a breaker that never closes cannot keep the test running.
+`skipped_breaker_waits` counts the skipped waits of each circuit breaker, so that one that never closes cannot keep the test
+running.
 """
 
 from __future__ import annotations
@@ -93,7 +93,6 @@ def _do_work_of_commit_hooks() -> Any:
     if survey.has_compensations and compensations.Unsettled().sweep():
         survey = sql.SURVEY.row()
 
-    # Promote the parked jobs whose concurrency slot or uniqueness key is free.
     if survey.awaited_keys:
         promote({(waits_for, key) for waits_for, key in survey.awaited_keys})
         if survey.has_expired:
@@ -119,8 +118,8 @@ def _claim_rate_limited(
 
     Return a list with that job, or an empty one.
     """
-    # A head is a key's first parked job in one queue. A Backlog puts heads into claim order, but offers only those that are
-    # due. A test must not wait, so the heads that will be due `soon` are marked as due now.
+    # A Backlog puts each key's first jobs into claim order, but offers only those that are due. A test must not wait, so
+    # those that will be due soon are marked as due now.
     soon = time.monotonic() + RATE_AHEAD_SECONDS
     backlog = Backlog(queue_group.rank)
     heads_by_key = pacing.heads(keys)
@@ -128,11 +127,9 @@ def _claim_rate_limited(
     for key in keys:
         due_heads_by_key[key] = [head._replace(due=AT_ONCE) for head in heads_by_key[key] if head.due <= soon]
     backlog.update(due_heads_by_key)
-    # A floor of 0 searches each level from its start. Suspects, whose process has crashed, are claimed after all other
-    # jobs, so their levels cannot hold a head back.
+    # A floor of 0 searches each level from its start. Suspects are claimed after all other jobs, so they hold none back.
     first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
 
-    # Each head comes with the id of its level's first ready job, which the claim must not overtake.
     # Ask for as many heads as there are keys, so that if one cannot be claimed, the next is tried.
     # No queue needs to be named as paused, because `pacing.heads()` has left those out.
     chosen = backlog.choose(max_heads=len(keys), first_ready_ids=first_ready_ids, paused_queues=())

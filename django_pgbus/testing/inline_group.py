@@ -6,12 +6,7 @@ may still commit that entry. Its `Fence` records which gaps it may pass. In a Te
 test's transaction. So there, and only there, claims run inside that transaction and skip gaps without waiting. In a
 TransactionTestCase, claims work as they do in a worker.
 
-`held` is a claimed range or retry entry. The worker's code calls the handler and returns an `outcome`: `entries` is how
-many succeeded, and `failures` lists those that failed, snoozed or were postponed. Only a real failure has `attempts`.
-`backoff` is None unless the handler raised TryLater, which makes the whole group wait.
-
-*The limit* is the argument `limit` of consume_stream(). Once the handler has been passed more entries than that, the test
-fails instead of looping forever.
+Once the handler has been passed more than `limit` entries, the test fails instead of looping forever.
 """
 
 from __future__ import annotations
@@ -99,7 +94,6 @@ class InlineGroup:
         if self.key_failure_review.is_unfinished(self.consumer):
             return True
 
-        # `backoff_in` is the seconds for which the group must still wait after TryLater, or None if it is not backing off.
         self.has_stored_backoff = state.backoff_in is not None
         if self.has_stored_backoff and state.backoff_in > 0:
             if not self.include_delayed:
@@ -148,8 +142,7 @@ class InlineGroup:
                 # Without this, a claim refuses to run inside a transaction, whether it is ours or the test's.
                 is_first=has_ordering_keys or _in_atomic_block(),
             )
-            # Record the keys of the claimed entries, so that later entries with those keys wait. `range` is None if no
-            # entry was claimed.
+            # Record the keys of the claimed entries, so that later entries with those keys wait.
             if has_ordering_keys and claim.range is not None:
                 keys_by_position = keys.keys_of_range(self.consumer, claim.range)
                 keys.hold(self.group, claim.range.lease, (key for key in keys_by_position.values() if key is not None))
@@ -205,33 +198,32 @@ class InlineGroup:
     # --- handling -----------------------------------------------------------------------------------------
 
     def _handle_range(self, held: Range, keys_by_position: dict[int, str | None]) -> None:
-        """Pass a claimed range to the handler, and store the result. `CONTROL` replaces a worker's shutdown and timeouts."""
-        outcome = handling.handle(self._wrapped_consumer(), held, CONTROL, keys_by_position)
-        # The lease is gone if the result is already committed (`ended`), or if it was taken away (`lost`).
+        """Pass a claimed range to the handler, and store the result."""
+        outcome = handling.handle(self._wrapped_consumer(), held, _INLINE_CONTROL, keys_by_position)
         still_has_lease = not outcome.is_stored and not outcome.lost
-        # After TryLater, keep the lease: `_conclude()` needs it to start the backoff, and then ends it.
+        # After TryLater, keep the lease: `_finish_and_raise_failures()` needs it to start the backoff, and then ends it.
         if still_has_lease and outcome.backoff is None:
-            # Store how far the handler got (`upto`), and hand back the rest. Read that from the range, because after a
-            # database error `outcome` lists only what is stored already.
+            # Store how far the handler got, and hand back the rest. Read that from the range, because after a database error
+            # `outcome` lists only what is stored already.
             progress = handling.outcome_of(held)
             handling.end_lease(held, progress.upto, progress.failures)
-        self._conclude(held, outcome, claimed_count=len(held.rows))
+        self._finish_and_raise_failures(held, outcome, claimed_count=len(held.rows))
 
     def _handle_retry(self, retry: RetryEntry) -> None:
-        outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
+        outcome = retries.handle_retry(self._wrapped_consumer(), retry, _INLINE_CONTROL)
         if outcome.lost:  # The lease was taken away, as by a rewind. Free any entries that this claim still holds.
             handling.release_lost(retry)
         self.retry_has_just_snoozed = any(failure.snoozed for failure in outcome.failures)
         self.snoozed_retry_position = retry.position if self.retry_has_just_snoozed else None
-        self._conclude(retry, outcome, claimed_count=len(retry.ids_by_position))
+        self._finish_and_raise_failures(retry, outcome, claimed_count=len(retry.ids_by_position))
 
-    def _conclude(self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> None:
+    def _finish_and_raise_failures(
+        self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int
+    ) -> None:
         """Do what a worker does after a handler's call, and then raise what the test must see."""
         if outcome.successes and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
             backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
-        if (
-            outcome.backoff is not None
-        ):  # Make the group wait, store the progress so far, and hand back the other entries.
+        if outcome.backoff is not None:  # The handler has raised TryLater, which makes the whole group wait.
             self.has_raised_try_later = True
             backing_off.begin(self.consumer, held, outcome.backoff)
             handling.end_lease(held, outcome.upto, outcome.failures)
@@ -304,7 +296,6 @@ class InlineGroup:
         self._count_towards_limit(router.entry_count)
         if step is None:  # The group is paused, or its state has changed since the probe.
             return False
-        # `claimed` is the group's cursor, after and before this step.
         return bool(step.has_more or step.claimed > state.claimed)
 
 
@@ -380,4 +371,4 @@ class _InlineControl:
         function()
 
 
-CONTROL: Final = _InlineControl()
+_INLINE_CONTROL: Final = _InlineControl()

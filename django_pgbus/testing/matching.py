@@ -3,8 +3,6 @@ Compare the arguments and payloads that a test expects with the stored ones.
 
 Arguments are compared by parameter. For `def charge(order, amount)`, both `charge(7, 100)` and `charge(7, amount=100)`
 become {"order": 7, "amount": 100}. A positional argument without a known name, as in *args, is keyed by its index.
-
-The *filters* are the `args` and the `kwargs` that a test passes to an assertion. A filter that is omitted is None.
 """
 
 from __future__ import annotations
@@ -23,7 +21,7 @@ from django_pgbus.tasks.masking import has_injected_arguments, masked, parameter
 
 @dataclass(frozen=True, slots=True)
 class ExpectedCall:
-    """The `args` and `kwargs` of an assertion, as a task would receive them. None stands for an omitted filter."""
+    """The `args` and `kwargs` that a test passes to an assertion, as a task would receive them. None if it omits one."""
 
     args: list[Any] | None
     kwargs: dict[str, Any] | None
@@ -49,8 +47,8 @@ class ExpectedCall:
             if parameter not in actual or value != actual[parameter]:
                 return False
 
-        # The job may have arguments that the test did not mention, but only if an omitted filter could have given them. So
-        # `charge(7, 100)` matches `args=[7]`, because `amount` could be a keyword. It does not match `args=[7], kwargs={}`.
+        # The job may have arguments that the test did not mention, but only if it omits `args` or `kwargs`, which could have
+        # given them. So `charge(7, 100)` matches `args=[7]`, as `amount` could be a keyword, but not `args=[7], kwargs={}`.
         for parameter in actual.keys() - expected_args.keys() - expected_kwargs.keys():
             can_be_keyword = isinstance(parameter, str)
             can_be_positional = parameter in positional_names or parameter not in kwargs
@@ -61,7 +59,7 @@ class ExpectedCall:
 
     def warn_if_partial(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         """Warn the assertion's caller if `args` omits a positional argument of a matching job, or `kwargs` a keyword."""
-        # Without the task's signature, `matches()` has required each filter to be complete, so there is nothing to warn of.
+        # Without the task's signature, `matches()` has required `args` and `kwargs` to be complete.
         if task is None:
             return
         positional_names = _positional_names(task, args, kwargs)

@@ -77,7 +77,6 @@ class Unique(Rule):
     def bind(self, key: str, name: str) -> BoundKey:
         """Return the rule to store with one job. `name` is what operators see of a hashed or secret key, or else ""."""
         if self.on_conflict == "keep_last":
-            # "keep_last" is stored as "reject", which lets the job wait for its key, plus `unstarted_delivery`.
             return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict="reject", unstarted_delivery=0)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
 
@@ -128,7 +127,6 @@ class BoundKey(Bound):
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
-        # "keep_last" is stored as "reject" plus `unstarted_delivery`.
         match terms:
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return cls(

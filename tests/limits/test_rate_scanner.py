@@ -45,7 +45,7 @@ def process(monkeypatch):
     """A process that knows that one job must wait an hour under each key."""
     monkeypatch.setattr(scanner, "KEYS_PER_SLOW_STEP", 2)
     monkeypatch.setattr(scanner, "KEYS_PER_PAGE", 7)
-    monkeypatch.setattr(scanner, "SLACK_SECONDS", 0.0)
+    monkeypatch.setattr(scanner, "CLOCK_READ_MARGIN_SECONDS", 0.0)
     enqueue_many(hourly, [([key], {}) for key in KEYS] * 2)
     process = Process({job.rate_token.key: job.rate_token for job in claim_waiting()})
     # Other tests share the server, and the end of one of their transactions makes a check read back to its start.

@@ -122,12 +122,10 @@ class BoundDebounce(Bound):
         before_key=_("Waiting for an older job with the key"),
     )
 
-    wait: float | None = (
-        None  # None if the job is not debounced, as a batch's member is not. It then only keeps its turn.
-    )
-    at_most: float | None = (
-        None  # It falls when the job replaces earlier calls, and is negative if their time has passed.
-    )
+    # None if the job is not debounced, as a batch's member is not. It then only keeps its turn.
+    wait: float | None = None
+    # This falls when the job replaces earlier calls, and is negative if their time has passed.
+    at_most: float | None = None
     waited: float = 0.0  # since the first call that the job has replaced
 
     @classmethod
@@ -142,7 +140,7 @@ class BoundDebounce(Bound):
 
     @property
     def due_in(self) -> float:
-        """Return when a debounced call is due."""
+        """Return how many seconds after its enqueue a debounced call is due."""
         return min((time for time in (self.wait, self.at_most) if time is not None), default=0.0)
 
 

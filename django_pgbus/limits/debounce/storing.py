@@ -1,9 +1,4 @@
-"""
-Store the calls of a debounced task as delayed jobs.
-
-An enqueue offers its jobs to `merge_calls()` before it inserts them, in the caller's thread and transaction. It passes one
-job or, for a bulk enqueue, several jobs of the same task.
-"""
+"""Store the calls of a debounced task as delayed jobs, in the caller's thread and transaction."""
 
 from __future__ import annotations
 
@@ -32,7 +27,6 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     """
     first = jobs[0]  # The jobs differ only in their arguments and keys.
     rule = merging_rule(first.call.task if first.call else None)
-    # None tells the enqueue to insert the jobs as usual.
     if not isinstance(rule, Debounce):
         return None
     if first.due is not None:

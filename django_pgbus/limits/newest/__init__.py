@@ -4,7 +4,7 @@ The newest call wins: how the jobs of a `debounce` or `keep_last` key replace an
 Each call inserts its own job, so no caller waits for another. Workers apply three rules to the unfinished jobs of a key:
 
 1. Only the oldest may start, and only while none runs. Any other that a worker claims is parked.
-2. A waiting job is replaced by a newer one, its *successor*, unless `choosing.py` has an exception for it.
+2. A waiting job is replaced by a newer one, its successor, unless `choosing.py` has an exception for it.
 3. The oldest holds the key's place: in its queue, in the line for a limit, or in a backoff. So it is replaced only when a
    worker claims it, unless it just waits for its key's run. Its successor takes over that claim, with its attempts, its
    slot and its rate token.

@@ -71,9 +71,9 @@ class Chooser:
                     merge.claimed = job
             if job is first_claimed:
                 merge.replaced += overtaken
-        return [_completed(merge) for merge in merges if merge.replaced]
+        return [_with_debounce_times(merge) for merge in merges if merge.replaced]
 
-    def _is_free(self, job: Job) -> bool:
+    def _can_merge(self, job: Job) -> bool:
         """Return whether the job may replace others and be replaced."""
         row = job.row
         if self.locked is not None and job.id not in self.locked:
@@ -91,9 +91,9 @@ class Chooser:
             return Need.from_key(row.awaited_key) is None
         return bool(row.place != "blocked_executions" or row.waits_for in ("semaphore", "rate", "key", WAITS_FOR))
 
-    def _covers(self, newer: Job, older: Job) -> bool:
+    def _can_run_instead(self, newer: Job, older: Job) -> bool:
         """Return whether a run of `newer` would do instead of one of `older`, whatever their queues and priorities."""
-        if not (older.id < newer.id and self._is_free(newer) and self._is_free(older)):
+        if not (older.id < newer.id and self._can_merge(newer) and self._can_merge(older)):
             return False
         if older.attempts and older.options.max_attempts != newer.options.max_attempts:
             return False  # The inherited attempts might leave it none.
@@ -103,12 +103,12 @@ class Chooser:
         return adds_no_pause and _deadline(older) <= _deadline(newer)
 
     def _replaces(self, newer: Job, older: Job) -> bool:
-        return (bool(newer.debounce) or not _may_be_slower(newer, older)) and self._covers(newer, older)
+        return (bool(newer.debounce) or not _may_be_slower(newer, older)) and self._can_run_instead(newer, older)
 
     def _overtakes(self, claimed: Job, older: Job) -> bool:
         """Return whether a claimed job replaces an older one instead of waiting for it, because its own place is better."""
         has_place_to_keep = older.attempts or older.row.is_leased or not _may_be_slower(older, claimed)
-        return not has_place_to_keep and self._covers(claimed, older)
+        return not has_place_to_keep and self._can_run_instead(claimed, older)
 
 
 def _may_be_slower(job: Job, other: Job) -> bool:
@@ -119,7 +119,7 @@ def _deadline(job: Job) -> float:
     return job.options.deadline(job.row.enqueued_at) or math.inf
 
 
-def _completed(merge: Merge) -> Merge:
+def _with_debounce_times(merge: Merge) -> Merge:
     """Work out when a debounced successor is due, and keep it from taking over a claim before then."""
     merge.replaced.sort(key=lambda job: job.id)
     successor = merge.successor

@@ -32,10 +32,9 @@ class Replaced:
 
     merges: list[Merge] = field(default_factory=list)
     keys: set[Key] = field(default_factory=set)  # the keys of those merges
-    put_off: set[Key] = field(default_factory=set)  # the keys that were left for another try
-    claims: dict[int, Any] = field(
-        default_factory=dict
-    )  # by the id of a claimed job, its successor's row of TAKE_CLAIM
+    postponed: set[Key] = field(default_factory=set)  # the keys that were left for another try
+    # By the id of a claimed job, its successor's row of TAKE_CLAIM.
+    claims: dict[int, Any] = field(default_factory=dict)
 
     def report(self) -> None:
         """Send `job_not_unique` for each replaced `keep_last` job. A debounced call does not count as dropped."""
@@ -46,12 +45,12 @@ class Replaced:
 
 
 def replace_older(
-    pages: Mapping[Key, Page], chooser: Chooser, may_put_off: Callable[[Page], bool] = lambda page: False
+    pages: Mapping[Key, Page], chooser: Chooser, may_postpone: Callable[[Page], bool] = lambda page: False
 ) -> Replaced:
     """
     Replace the jobs that `chooser` picks from these pages. Call this inside a transaction.
 
-    If some jobs of a page cannot be locked, the others are merged without them, unless `may_put_off` is true for it.
+    If some jobs of a page cannot be locked, the others are merged without them, unless `may_postpone` is true for it.
 
     Locks: messages, delayed, semaphore_slots, blocked_executions (all skipping), uniqueness_keys.
     """
@@ -61,8 +60,8 @@ def replace_older(
 
     result = Replaced()
     for key, page in pages.items():
-        if any(job.id not in locked for job in wanted[key]) and may_put_off(page):
-            result.put_off.add(key)
+        if any(job.id not in locked for job in wanted[key]) and may_postpone(page):
+            result.postponed.add(key)
         elif merges := chooser.merges(page.jobs):
             result.merges += merges
             result.keys.add(key)

@@ -69,7 +69,7 @@ def choose_among_claimed(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 class _Claims:
-    """The claimed jobs that have such a key and are still to be decided."""
+    """The claimed `debounce` and `keep_last` jobs that may yet be replaced or parked."""
 
     def __init__(self, deliveries: Sequence[Delivery]) -> None:
         self.picked = PickedUp()
@@ -91,7 +91,7 @@ class _Claims:
         if not pages:
             return set()
 
-        def may_put_off(page: Page) -> bool:
+        def may_postpone(page: Page) -> bool:
             first = next(job for job in page.jobs if not job.row.is_running)
             return first.id in claimed and first.row.now - first.row.claimed_at / 1e6 < MAX_LOCK_WAIT_SECONDS
 
@@ -100,7 +100,7 @@ class _Claims:
         for job in affected:
             job.ended = True
         try:
-            result = atomically(lambda: replace_older(pages, chooser, may_put_off))
+            result = atomically(lambda: replace_older(pages, chooser, may_postpone))
             self._record(result)
         finally:
             for job in affected:
@@ -112,7 +112,7 @@ class _Claims:
         replaced_ids = {job.id for merge in result.merges for job in merge.replaced}
         moved_ids = {row.id for row in result.claims.values()}
         for job, key in list(self.key_by_job.items()):
-            if key in result.put_off:
+            if key in result.postponed:
                 self.picked.contested.append(job)
             elif job.id in replaced_ids or job.id in moved_ids:
                 self.picked.replaced.append(job)
@@ -140,7 +140,7 @@ class _Claims:
                 holds_own_key = ahead.row.is_running and key_while_running(ahead.rules) == own_key
                 awaited[delivery] = own_key if own_key and holds_own_key else _wait_for_older(key)
             else:
-                # The job may have inherited these without taking over a claim.
+                # The job may have inherited attempts and errors without taking over a claim.
                 delivery.attempts, delivery.errors = job.row.attempts, job.row.errors
                 newer_by_dead_id |= {id: job.id for id in page.dead_ids if id < job.id}
 

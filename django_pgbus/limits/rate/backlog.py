@@ -1,15 +1,11 @@
 """
 What one worker process knows about the jobs that wait for rate limits, and which of them it should claim next.
 
-Each queue group has a `Backlog`, which `scanner.py` fills and the consumer asks. For each rate key and queue it holds only
-the first parked job, the *head*. A head is *due* from the time at which it should be claimed, shortly before its token. The
-process computes that time from the limit in its own code.
+Each queue group has a `Backlog`, which `scanner.py` fills. For each rate key and queue it holds only the first parked job,
+the head. A head is due shortly before its token, under the limit in this process's code.
 
-A due head competes with the ready jobs. It is claimed if it precedes the next ready job by queue order, by priority, and
-then by which queue has supplied fewer jobs. Age counts only within one queue and priority, which is a *level*.
-
-Heads wait in one heap until they are due, and then in one heap for each level. Removing an entry from a heap is expensive.
-So when a key is read again, its old heads stay in the heaps as *outdated* entries, and are dropped when they reach the top.
+A due head is claimed if it precedes the next ready job by queue order, by priority, and then by which queue has supplied
+fewer jobs. Age counts only within one level.
 """
 
 from __future__ import annotations
@@ -33,7 +29,7 @@ NEVER: Final = float("inf")
 
 class Backlog:
     """
-    The first waiting job (*head*) of each rate limit key in each queue that one queue group serves.
+    The first waiting job (the head) of each rate limit key in each queue that one queue group serves.
 
     This is only a hint: a claim reads the rows again. Three functions describe the queue group:
 
@@ -56,8 +52,8 @@ class Backlog:
         self._heads: dict[str, list[Head]] = {}  # the current heads, by key
         self._head_count = 0  # of all keys together
 
-        # Each head is also in one of these heaps. An outdated entry, which is not in `_heads`, is dropped once it reaches
-        # the top of its heap.
+        # Each head is also in one of these heaps. Removing an entry from a heap is expensive, so a head that has been
+        # replaced stays there, outdated, until it reaches the top.
         self._not_yet_due: list[tuple[float, Head]] = []  # (due time, head), soonest first
         self._due: dict[Level, list[Head]] = {}  # oldest job first, because a `Head` sorts by its id
 
@@ -76,7 +72,6 @@ class Backlog:
             old_heads = self._heads.pop(key, ())
             self._head_count -= len(old_heads)
 
-            # A queue has no rank if the group does not serve it. A task is not accepted if it runs in the other pool.
             in_served_queues = [head for head in new_heads if self._queue_rank(head.queue) is not None]
             runnable = [head for head in in_served_queues if self._accepts(head.task)]
             if runnable:

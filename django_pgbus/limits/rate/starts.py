@@ -3,16 +3,11 @@ Start claimed, rate-limited jobs on time: hold them until their tokens are due, 
 
 A job is claimed shortly before its token is due. The token is valid only for a short time, such as 24 ms.
 
-1. The consumer gives the job to `PacedJobs.hold()`. The token goes into a *purse*, which this process's claimed jobs of one
-   key share, and the job gets a `Start`.
-2. When the token is almost due, a timer thread passes the job to its queue group.
-3. The job's thread calls `Start.reserve()` to set the purse's earliest valid token aside, and `Start.spend()` just before
-   it calls the task. If the purse has no valid token, the thread gets new ones from the database.
-4. `Start.close()` is called when the job has ended, or will not start here. Once no job of the key is left to start, the
-   consumer gives the unspent tokens back.
+The consumer gives each job to `PacedJobs.hold()`, and a timer thread passes it to its queue group when its token is almost
+due. The job's thread then spends a token through its `Start`, just before it calls the task.
 
-Sharing keeps jobs punctual. Say A has the token for second 10.0 and B the one for 10.1, but no thread is free until 10.1.
-A's token has expired by then, so A uses B's, and only B needs a new one.
+This process's claimed jobs of one key share their tokens, which keeps them punctual. Say A has the token for second 10.0
+and B the one for 10.1, but no thread is free until 10.1. A's token has expired, so A uses B's, and only B needs a new one.
 """
 
 from __future__ import annotations
@@ -79,7 +74,7 @@ class _SwitchInterval:
 
             # If the project has set an even shorter interval, keep that.
             interval = min(SWITCH_SECONDS, self._usual_interval) if self._requesters else self._usual_interval
-            sys.setswitchinterval(interval + SWITCH_ROUNDING_SECONDS)  # Python truncates to whole microseconds.
+            sys.setswitchinterval(interval + SWITCH_ROUNDING_SECONDS)
 
 
 switch_interval: Final = _SwitchInterval()
@@ -100,13 +95,8 @@ class _HeldJob(NamedTuple):
     delivery: Delivery
 
 
-class _Purse:
-    """
-    The unspent tokens that this process has for one key and limit.
-
-    The key's claimed jobs share these tokens. A job that reaches a thread late then uses a later token, instead of making
-    every job late.
-    """
+class _SharedTokens:
+    """The unspent tokens that this process's claimed jobs of one key and limit share."""
 
     def __init__(self) -> None:
         self.tokens: list[Token] = []  # earliest first
@@ -118,9 +108,9 @@ class _Purse:
 class Start:
     """Decides when one claimed job may start, by setting a token aside and spending it. Implements `StartGate`."""
 
-    def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, original_token: Token) -> None:
-        self._paced = paced  # Its `lock` guards the purse and `token`.
-        self.purse = purse  # the tokens that this job shares with the other claimed jobs of its key
+    def __init__(self, paced: PacedJobs, shared: _SharedTokens, delivery: Delivery, original_token: Token) -> None:
+        self._paced = paced  # Its `lock` guards the shared tokens and `token`.
+        self.shared = shared
         self._delivery = delivery
         self._original_token = original_token  # the token that the job was claimed with, which tells its key and limit
         self.token: Token | None = None  # the token that is set aside for the job
@@ -132,23 +122,23 @@ class Start:
         if self._expired_count > MAX_EXPIRED_PER_JOB:
             return False
 
-        if self._take_from_purse():
+        if self._take_shared_token():
             return True
 
-        with self.purse.refilling:  # One thread asks the database for all jobs that share the purse.
-            # Another thread may have refilled the purse while this one waited for the lock.
-            return self._take_from_purse() or self._refill_purse()
+        with self.shared.refilling:  # One thread asks the database for all of the key's jobs.
+            # Another thread may have got new tokens while this one waited for the lock.
+            return self._take_shared_token() or self._refill_shared_tokens()
 
-    def _refill_purse(self) -> bool:
+    def _refill_shared_tokens(self) -> bool:
         """
-        Exchange the purse's expired tokens for new ones, for all jobs that lack one. Return whether this job got a token.
+        Exchange the expired shared tokens for new ones, for all jobs that lack one. Return whether this job got a token.
 
-        The caller must hold `purse.refilling`.
+        The caller must hold `shared.refilling`.
         """
         with self._paced.lock:
-            expired = self.purse.expired
-            self.purse.expired = []
-            jobs_without_token = sum(job.token is None for job in self.purse.unstarted_jobs)
+            expired = self.shared.expired
+            self.shared.expired = []
+            jobs_without_token = sum(job.token is None for job in self.shared.unstarted_jobs)
 
         # Do not hold the lock while the database answers, because the jobs of all keys need it to start.
         try:
@@ -160,26 +150,26 @@ class Start:
 
         with self._paced.lock:
             if fresh is None:  # The exchange could not run, so the expired tokens must still be given back.
-                self.purse.expired += expired
+                self.shared.expired += expired
             elif fresh:  # The list is empty if no token is due soon.
                 self.token = fresh[0]  # This job takes the earliest, and the other jobs share the rest.
-                self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
+                self.shared.tokens = sorted(self.shared.tokens + fresh[1:])
         return self.token is not None
 
-    def _take_from_purse(self) -> bool:
+    def _take_shared_token(self) -> bool:
         """If the job has no token, give it the earliest valid one that its key's jobs share. Return whether it has one."""
-        purse = self.purse
+        shared = self.shared
         with self._paced.lock:
             now = time.monotonic()
-            while purse.tokens and self.token is None:
-                token = purse.tokens.pop(0)
+            while shared.tokens and self.token is None:
+                token = shared.tokens.pop(0)
                 if now < token.latest:
                     self.token = token
                 else:
-                    purse.expired.append(token)
+                    shared.expired.append(token)
 
             # Keep only the newest expired tokens, so that the list cannot grow forever. Older ones are not given back.
-            del purse.expired[: -tokens.MAX_EXPIRED_TOKENS]
+            del shared.expired[: -tokens.MAX_EXPIRED_TOKENS]
         return self.token is not None
 
     def spend(self) -> float | None:
@@ -198,36 +188,36 @@ class Start:
                 return self.token.earliest - now
 
             if now > self.token.latest:  # The token has expired. It is given back later.
-                self.purse.expired.append(self.token)
+                self.shared.expired.append(self.token)
                 self.token = None
                 self._expired_count += 1
                 return None
 
             # The job counts as started, so `close()` will not return its token.
-            self.purse.unstarted_jobs.discard(self)
+            self.shared.unstarted_jobs.discard(self)
             return 0.0
 
     def close(self) -> None:
         """Record that the job has ended or will not start here. The last job of a key gives back the unspent tokens."""
         with self._paced.lock:
-            purse = self.purse
-            if self in purse.unstarted_jobs:  # The job has not started, so another job can use its token.
-                purse.unstarted_jobs.remove(self)
+            shared = self.shared
+            if self in shared.unstarted_jobs:  # The job has not started, so another job can use its token.
+                shared.unstarted_jobs.remove(self)
                 if self.token is not None:
-                    insort(purse.tokens, self.token)
+                    insort(shared.tokens, self.token)
 
-            if purse.unstarted_jobs:
+            if shared.unstarted_jobs:
                 return  # The key's other jobs may still need the shared tokens.
 
-            # No job is left to start, so empty the purse and forget it.
-            unspent = purse.expired + purse.tokens
-            purse.expired = []
-            purse.tokens = []
+            # No job is left to start, so take the remaining tokens and forget the key.
+            unspent = shared.expired + shared.tokens
+            shared.expired = []
+            shared.tokens = []
 
-            # Another job that has ended may have removed this purse already, and a later claim may have created a new one.
-            purse_key = (self._original_token.key, self._original_token.rate)
-            if self._paced.purses.get(purse_key) is purse:
-                del self._paced.purses[purse_key]
+            # Another job that has ended may have removed this entry already, and a later claim may have created a new one.
+            key_and_rate = (self._original_token.key, self._original_token.rate)
+            if self._paced.shared_tokens.get(key_and_rate) is shared:
+                del self._paced.shared_tokens[key_and_rate]
 
         if unspent:
             self._paced.unspent.extend(unspent)
@@ -250,8 +240,8 @@ class PacedJobs:
     def __init__(self, on_capacity: Callable[[], None]) -> None:
         self.on_capacity = on_capacity  # wakes the consumer
 
-        self.lock = threading.Lock()  # guards the purses
-        self.purses: dict[tuple[str, Rate], _Purse] = {}  # the unspent tokens that jobs share, by (key, limit)
+        self.lock = threading.Lock()  # guards `shared_tokens`
+        self.shared_tokens: dict[tuple[str, Rate], _SharedTokens] = {}  # by (key, limit)
 
         # Any thread may append to these. They need no lock, because a deque's `append()` and `popleft()` are atomic.
         self.unspent: deque[Token] = deque()  # for the consumer to give back
@@ -272,13 +262,13 @@ class PacedJobs:
                 if token is None:
                     continue
 
-                # Move the token to the purse that the key's jobs share. `Start` draws one when the job is to run.
-                purse = self.purses.setdefault((token.key, token.rate), _Purse())
-                start = Start(self, purse, delivery, token)
+                # Share the token with the key's other jobs. `Start` draws one when the job is to run.
+                shared = self.shared_tokens.setdefault((token.key, token.rate), _SharedTokens())
+                start = Start(self, shared, delivery, token)
                 delivery.start = start  # The job's thread must pass this gate before it calls the task.
                 delivery.rate_token = None
-                purse.unstarted_jobs.add(start)
-                insort(purse.tokens, token)
+                shared.unstarted_jobs.add(start)
+                insort(shared.tokens, token)
 
                 # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
                 # That competition also lengthens the measured lead time, so a share of that serves as the estimate.
@@ -296,7 +286,6 @@ class PacedJobs:
     def give_up_tokens(self, deliveries: Iterable[Delivery]) -> None:
         """Give up the tokens of claimed jobs that will not start now. Other jobs use them, or `give_back()` refunds them."""
         for delivery in deliveries:
-            # `start` is the gate that `hold()` gives a job when it moves the job's token to the purse of its key.
             if delivery.start is not None:
                 delivery.start.close()
             elif delivery.rate_token is not None:  # The job still has the token that it was claimed with.

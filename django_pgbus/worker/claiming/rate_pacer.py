@@ -55,7 +55,9 @@ class RatePacer:
             group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_BEFORE_CLAIMABLE_SECONDS
 
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
-        expects_start = bool(self.paced.purses) or any(group.expects_rate_limited_job for group in self._backlogs)
+        expects_start = bool(self.paced.shared_tokens) or any(
+            group.expects_rate_limited_job for group in self._backlogs
+        )
         switch_interval.shorten(self, wanted=expects_start)
 
     def stop(self) -> None:

@@ -104,7 +104,7 @@ def test_every_way_of_freeing_a_slot_promotes_a_job_parked_meanwhile(end):
         "snooze": lambda: snooze(delivery),
         "give up": lambda: dead_letter(delivery),
         "discard": lambda: (recover.requeue([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
-        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), slot_operations.presume_dead(10)),
+        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), slot_operations.free_expired_slots(10)),
         "release": lambda: slot_operations.release("a", even_running=True),
     }
     with sessions() as web:

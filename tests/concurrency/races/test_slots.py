@@ -159,7 +159,7 @@ def test_a_superseded_delivery_frees_and_promotes_nothing(ending, supersede, gua
         waiting = [enqueue(alone_and_one, "k", "a"), enqueue(alone_and_one, "k", "a")]
     if supersede == "presumed dead":
         expire_job_and_slot_leases(old)
-        assert slot_operations.presume_dead(10) == 1
+        assert slot_operations.free_expired_slots(10) == 1
         assert list(slots("a")) == waiting[:1]
     else:
         expire_leases(old.id)
@@ -186,9 +186,9 @@ def test_a_holder_with_a_heartbeat_in_progress_is_not_presumed_dead():
     with sessions(2) as (heart, sweeper):
         heart.open()
         assert heart.do(renew, delivery).superseded == []
-        assert run_without_blocking(sweeper, slot_operations.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, slot_operations.free_expired_slots, 10) == 0
         heart.commit()
-        assert sweeper.do(slot_operations.presume_dead, 10) == 0
+        assert sweeper.do(slot_operations.free_expired_slots, 10) == 0
     assert (state(waiting), slots("a")) == ("parked", {delivery.id: 1})
     assert complete(delivery) == {delivery.id}
 
@@ -202,9 +202,9 @@ def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     with sessions(2) as (worker, sweeper):
         worker.open()
         assert worker.do(complete, delivery) == {delivery.id}
-        assert run_without_blocking(sweeper, slot_operations.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, slot_operations.free_expired_slots, 10) == 0
         worker.commit()
-        assert sweeper.do(slot_operations.presume_dead, 10) == 0
+        assert sweeper.do(slot_operations.free_expired_slots, 10) == 0
     assert (state(delivery.id), slots("a")) == ("succeeded", {waiting: 1})
 
 
@@ -226,7 +226,7 @@ def test_a_holder_that_was_presumed_dead_comes_back_and_changes_nothing(ending):
     expire_job_and_slot_leases(delivery)
     with sessions(2) as (sweeper, worker):
         sweeper.open()
-        assert sweeper.do(slot_operations.presume_dead, 10) == 1
+        assert sweeper.do(slot_operations.free_expired_slots, 10) == 1
         begun = worker.begin(end, delivery)
         assert waits(worker, begun)
         sweeper.commit()
@@ -252,7 +252,7 @@ def test_a_holder_presumed_dead_is_superseded_before_the_next_job_is_promoted():
     delivery = started(one, "a")
     enqueue(one, "a")
     expire_job_and_slot_leases(delivery)
-    assert slot_operations.presume_dead(10) == 1
+    assert slot_operations.free_expired_slots(10) == 1
     assert operations.find(delivery.id).delivery == delivery.delivery + 1
 
 
@@ -261,13 +261,13 @@ def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(mo
     expire_job_and_slot_leases(delivery)
     monkeypatch.undo()
     server_started(monkeypatch, "10 seconds")
-    assert slot_operations.presume_dead(10) == 0
+    assert slot_operations.free_expired_slots(10) == 0
     assert slots("a") == {delivery.id: 1}
     assert renew(delivery).superseded == []
     monkeypatch.undo()
     server_started(monkeypatch, "1 day")
     expire_slot_leases(delivery.id)
-    assert slot_operations.presume_dead(10) == 0, "it was renewed in that time"
+    assert slot_operations.free_expired_slots(10) == 0, "it was renewed in that time"
 
 
 def test_the_sweep_frees_the_slot_of_a_dead_holder_and_promotes_the_next_job(monkeypatch):
@@ -303,7 +303,7 @@ def test_one_expired_lease_never_causes_a_chain_of_runs(comes_back_by):
     following = [enqueue(one, "a") for _ in range(3)]
     expire_job_and_slot_leases(old)
     assert fenced_in() == []
-    assert slot_operations.presume_dead(10) == 1
+    assert slot_operations.free_expired_slots(10) == 1
     picked = claim_and_pick_up()
     assert fenced_in() == following[:1]
     assert [d.id for d in picked.taken] == following[:1]
