@@ -31,6 +31,7 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "shop",
+    "demo",  # Only for `manage.py demo`.
     "django_pgbus",
 ]
 

@@ -10,12 +10,13 @@ from io import StringIO
 from pathlib import Path
 from unittest import mock
 
+from demo import closing, closing_events, repeats
+from demo.fresh import empty_shop
+from demo.progress import Progress
 from django.core.management.base import OutputWrapper
 from django.test import SimpleTestCase, TestCase, override_settings
 from shop import (
     bookkeeping,
-    closing,
-    closing_events,
     events,
     importing,
     jobs,
@@ -25,9 +26,6 @@ from shop import (
     tasks,
     welcomes,
 )
-from shop.demo import repeats
-from shop.demo.fresh import empty_shop
-from shop.demo.progress import Progress
 from shop.gateway import Gateway
 from shop.models import (
     AuditEntry,

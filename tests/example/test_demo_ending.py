@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
+from demo.table import Summary
 from shop import carrier, tasks
-from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from shop.jobs import remaining_steps
-from shop.table import Summary
 
 from django_pgbus.models import Archived
 from django_pgbus.testing import run_enqueued

@@ -13,11 +13,11 @@ from typing import Any
 from unittest import mock
 
 import pytest
+from demo import closing
 from django.core import mail
 from django.core.management import CommandError, call_command
 from django.test import SimpleTestCase, TestCase, override_settings
 from shop import (
-    closing,
     importing,
     jobs,
     receipts,

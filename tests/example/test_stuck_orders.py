@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from unittest import mock
 
-from shop.demo import stuck_orders
+from demo import stuck_orders
 
 from django_pgbus import signals
 from django_pgbus.worker import inventory

@@ -16,19 +16,19 @@ from pathlib import Path
 
 from django.conf import settings
 from django.db.models import Count, Q, Sum
-
-from django_pgbus import Batch
-from django_pgbus.models import Archived, DeadLetter, StoredStep
 from shop import receipts, rows, runs
-from shop.closing_events import add_events
-from shop.closing_ledger import add_ledger
 from shop.gateway import Gateway
 from shop.importing import Imported
 from shop.jobs import PATH, SHOP, open_jobs
 from shop.models import Cancellation, Customer, Order, Payment, Receipt
 from shop.orders import as_row
-from shop.table import Summary, describe_dead_letter
 from shop.tasks import MAX_GATEWAY_CALLS
+
+from demo.closing_events import add_events
+from demo.closing_ledger import add_ledger
+from demo.table import Summary, describe_dead_letter
+from django_pgbus import Batch
+from django_pgbus.models import Archived, DeadLetter, StoredStep
 
 ROW_TASK = f"{PATH}import_order"
 

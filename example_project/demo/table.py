@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from django_pgbus.models import DeadLetter
 from shop.jobs import last_error
+
+from django_pgbus.models import DeadLetter
 
 SCREEN_WIDTH = 80
 MAX_VALUE_LENGTH = 200

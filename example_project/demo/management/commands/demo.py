@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-
-from shop.demo import two_databases
-from shop.demo.run import DemoError, Plan, run
-from shop.demo.site import SiteError
-from shop.demo.workers import WorkersError
 from shop.management.commands.import_orders import positive
 from shop.spreadsheet import UnreadableFileError
+
+from demo import two_databases
+from demo.run import DemoError, Plan, run
+from demo.site import SiteError
+from demo.workers import WorkersError
 
 SAMPLE = Path(__file__).resolve().parents[3] / "orders_sample.csv"
 

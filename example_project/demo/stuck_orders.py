@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Final
 
 from django.db import connection
+from shop.packing import add_document, jam_marker, order_key, print_label
 
+from demo.stalls import STALL_TIMEOUT_SECONDS
+from demo.workers import Workers, WorkersError
 from django_pgbus import cancel
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.models import Message, QueueState
-from shop.demo.stalls import STALL_TIMEOUT_SECONDS
-from shop.demo.workers import Workers, WorkersError
-from shop.packing import add_document, jam_marker, order_key, print_label
 
 UNRESPONSIVE_ORDER: Final = 4711
 RUNNING_ORDER: Final = 4712

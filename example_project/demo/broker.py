@@ -8,7 +8,7 @@ import socket
 import subprocess
 from pathlib import Path
 
-from shop.demo.run import DemoError
+from demo.run import DemoError
 
 
 class Broker:

@@ -16,13 +16,13 @@ from typing import Any, Final
 
 from django.conf import settings
 from django.db.models import Count, Sum
-
-from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message
 from shop import receipts, welcomes
 from shop.events import CREATED, PAID
 from shop.jobs import HANDLERS, open_jobs
 from shop.models import AuditEntry, Customer, Order, Payment, SalesDay, StockMovement, Welcome
-from shop.table import Summary, describe_dead_letter
+
+from demo.table import Summary, describe_dead_letter
+from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message
 
 ORDER_CREATED_HANDLERS: Final = ("take_from_stock", "count_sales", "welcome", "audit")
 MAX_LISTED_FAILURES: Final = 5  # The summary lists at most this many failed event deliveries.

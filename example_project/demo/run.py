@@ -13,17 +13,17 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import OutputWrapper
 from django.urls import reverse
-
-from django_pgbus import Batch
 from shop import reports, streams
-from shop.closing import Summary, close
-from shop.demo import fresh, repeats, site, stuck_orders
-from shop.demo.progress import Progress
-from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
-from shop.demo.workers import Workers
 from shop.gateway import Gateway
 from shop.importing import Imported, import_file
 from shop.jobs import has_uploads, open_jobs, remaining_steps
+
+from demo import fresh, repeats, site, stuck_orders
+from demo.closing import Summary, close
+from demo.progress import Progress
+from demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
+from demo.workers import Workers
+from django_pgbus import Batch
 
 MIN_POLL_SECONDS = 0.1  # Shortest pause between progress queries. Slow queries lengthen it.
 # Longest pause between progress queries. It is short so that the demo kills workers at the planned time.

@@ -23,19 +23,19 @@ from typing import Final
 from django.core.management.base import OutputWrapper
 from django.db import DatabaseError, connection, connections
 from django.db.models import Count, Sum
-
-from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, EntryException, Message
 from shop import runs
-from shop.closing import expected
-from shop.demo.broker import Broker
-from shop.demo.progress import Progress
-from shop.demo.run import MIN_POLL_SECONDS, DemoError, Plan, logs, print_summary
-from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
-from shop.demo.workers import MANAGE, Workers
 from shop.gateway import Gateway
 from shop.models import DayTotal, Order, Parcel, Receipt
 from shop.streams import TOTALS
-from shop.table import Summary
+
+from demo.broker import Broker
+from demo.closing import expected
+from demo.progress import Progress
+from demo.run import MIN_POLL_SECONDS, DemoError, Plan, logs, print_summary
+from demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
+from demo.table import Summary
+from demo.workers import MANAGE, Workers
+from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, EntryException, Message
 
 # The databases' origins, which are also their aliases in this process.
 SHOP: Final = "shop"

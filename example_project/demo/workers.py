@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from django_pgbus.conf import EVERYTHING
-from django_pgbus.models import Worker
 from shop.streams import TOTALS, ledger
 
-MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
+from django_pgbus.conf import EVERYTHING
+from django_pgbus.models import Worker
+
+MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 KILL = getattr(signal, "SIGKILL", signal.SIGTERM)
 # How long the demo waits for a worker to exit. It must exceed `SHUTDOWN_GRACE`, the time that running jobs get to finish.
 STOP_TIMEOUT_SECONDS = 45

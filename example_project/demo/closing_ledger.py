@@ -6,10 +6,10 @@ from collections import Counter
 from decimal import Decimal
 
 from django.db.models import Count, Sum
-
 from shop.models import DayTotal, Order
 from shop.streams import RECOUNT, TOTALS, ledger, total_lag
-from shop.table import Summary
+
+from demo.table import Summary
 
 READ_BATCH_SIZE = 10_000
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from shop.demo.workers import MANAGE
+from demo.workers import MANAGE
 
 POLL_SECONDS = 0.1
 START_TIMEOUT_SECONDS = 60

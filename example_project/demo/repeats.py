@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from django_pgbus import publish_many
 from shop.events import CREATED
 from shop.models import AuditEntry
+
+from django_pgbus import publish_many
 
 REPUBLISH_COUNT: Final = 20
 

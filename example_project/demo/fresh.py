@@ -11,6 +11,23 @@ from django.contrib.auth import get_user_model
 from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
+from shop.carrier import KEY_PREFIX
+from shop.jobs import HANDLERS, SHOP, TITLE
+from shop.models import (
+    AuditEntry,
+    Cancellation,
+    Customer,
+    DayTotal,
+    Export,
+    Order,
+    Payment,
+    Receipt,
+    Run,
+    SalesDay,
+    StockMovement,
+    Welcome,
+)
+from shop.streams import ledger
 
 from django_pgbus.conf import get_settings
 from django_pgbus.models import (
@@ -34,23 +51,6 @@ from django_pgbus.models import (
     WorkflowWait,
 )
 from django_pgbus.streams import logs
-from shop.carrier import KEY_PREFIX
-from shop.jobs import HANDLERS, SHOP, TITLE
-from shop.models import (
-    AuditEntry,
-    Cancellation,
-    Customer,
-    DayTotal,
-    Export,
-    Order,
-    Payment,
-    Receipt,
-    Run,
-    SalesDay,
-    StockMovement,
-    Welcome,
-)
-from shop.streams import ledger
 
 ADMIN = "admin"
 SHOP_MODELS = (
