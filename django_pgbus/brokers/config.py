@@ -60,6 +60,12 @@ class BrokerConfig:
     tls_key: str | None = None
     tls_handshake_first: bool = False
 
+    def without_credentials(self, text: str, *, mask: str) -> str:
+        """Return `text` with `mask` in place of the password and the token."""
+        for secret in filter(None, (self.password, self.token)):
+            text = text.replace(secret, mask)
+        return text
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteConfig:

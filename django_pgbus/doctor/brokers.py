@@ -68,7 +68,7 @@ def _broker_findings(broker: BrokerConfig) -> Findings:
             yield from _examine(broker, transport)
     except BrokerUnavailable as error:
         yield _fail(
-            f"broker {alias!r} is unavailable: {_without_secrets(str(error), broker)}",
+            f"broker {alias!r} is unavailable: {broker.without_credentials(str(error), mask='***')}",
             "Check SERVERS, the credentials, and that a majority of the servers is running. Relays wait until then.",
             where=alias,
         )
@@ -91,12 +91,6 @@ def _transport(broker: BrokerConfig) -> Iterator[Transport]:
         transport_class = type(shared_transport)
         with closing(transport_class(replace(broker, timeout=MAX_TIMEOUT_SECONDS))) as own_transport:
             yield own_transport
-
-
-def _without_secrets(text: str, broker: BrokerConfig) -> str:
-    for secret in filter(None, (broker.password, broker.token)):
-        text = text.replace(secret, "***")
-    return text
 
 
 def _examine(broker: BrokerConfig, transport: Transport) -> Findings:

@@ -23,6 +23,7 @@ from django.db import connections
 from django.utils import timezone, translation
 
 from django_pgbus.postgres import tenants
+from django_pgbus.utils.event_loops import in_event_loop
 
 T = TypeVar("T")
 
@@ -51,7 +52,7 @@ class ViewContext:
         self._checked_values: list[Any] | None = None
         # A sync view's schema is remembered even if it is the public one. An async view has its own connection object, which
         # the middleware of django-tenants never saw. There the public schema is only a default, so it is not remembered.
-        has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
+        has_selection = tenants.in_tenant_schema if in_event_loop() else tenants.has_tenants
         self._tenants = {
             connection.alias: tenants.selection(connection)
             for connection in connections.all(initialized_only=True)
@@ -99,14 +100,6 @@ class ViewContext:
 async def _move_locals_to_this_thread() -> None:
     """Make the context's asgiref `Local` values visible here. They belong to one thread until asgiref itself moves them."""
     await sync_to_async(lambda: None, thread_sensitive=False)()
-
-
-def _in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 class EventStreamRenderer:

@@ -15,11 +15,11 @@ from typing import Any, Final
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.masking import Contents, exception_class, listed_contents
 from django_pgbus.reporting.search import matching_ids
 from django_pgbus.reporting.tracebacks import message_in
 from django_pgbus.utils.reprs import escaped
+from django_pgbus.utils.timezones import aware
 
 JOB_ATTRIBUTES: Final = (
     *("id", "state", "task", "queue", "priority", "attempts", "enqueued_at", "since", "due_at", "reason", "waits_for"),

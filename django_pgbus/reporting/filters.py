@@ -10,8 +10,8 @@ from uuid import UUID
 
 from django_pgbus.jobs.stats import STATES
 from django_pgbus.postgres.keys import key_problem
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.utils.reprs import short_repr
+from django_pgbus.utils.timezones import aware
 
 MAX_CHARACTERS: Final = 1_000
 _TEXT_FIELDS: Final = ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key")

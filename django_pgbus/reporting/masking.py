@@ -30,7 +30,7 @@ from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import decode, decode_leniently
 from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.reporting import external, job_sql
-from django_pgbus.reporting.formatting import as_json, aware
+from django_pgbus.reporting.formatting import as_json
 from django_pgbus.streams import declarations as stream_declarations
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
@@ -41,6 +41,7 @@ from django_pgbus.tasks.policy import policy_of, readable_of, sensitive_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import with_options
 from django_pgbus.utils.reprs import escaped
+from django_pgbus.utils.timezones import aware
 
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 MAX_PREVIEW_CHARACTERS: Final = 200

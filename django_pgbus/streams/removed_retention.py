@@ -21,6 +21,7 @@ from django_pgbus.releases import known
 from django_pgbus.releases.known import Release, State
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.declarations import STREAMS, STREAMS_WITHOUT_RETENTION, removes_retention
+from django_pgbus.utils.timezones import aware_in_default_zone
 
 
 class _Removal(NamedTuple):
@@ -65,7 +66,7 @@ def _removals(view: known.View) -> Iterator[_Removal]:
             yield _Removal(
                 stream,
                 retentions=[timedelta(seconds=value) for value in seconds if value is not None],
-                last_declared_at=max(map(known.aware, times)),
+                last_declared_at=max(map(aware_in_default_zone, times)),
                 is_pending=bool(view.in_force(STREAMS.name, stream)),
             )
 

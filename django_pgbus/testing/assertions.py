@@ -13,7 +13,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import masked
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
-from django_pgbus.testing.formatting import MAX_LISTED, check_count, described, listed, path_of
+from django_pgbus.testing.failure_messages import MAX_LISTED, check_count, described, listed, path_of
 from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.matching import ExpectedCall
 from django_pgbus.testing.schedules import fire_schedules

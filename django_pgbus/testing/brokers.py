@@ -28,7 +28,7 @@ from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import MAX_READ_ENTRIES, Stream
 from django_pgbus.tasks.lookup import autodiscover, task_at
-from django_pgbus.testing.formatting import check_count, described, listed, path_of
+from django_pgbus.testing.failure_messages import check_count, described, listed, path_of
 from django_pgbus.testing.matching import ExpectedCall
 from django_pgbus.testing.streams import consume_stream
 

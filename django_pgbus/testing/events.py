@@ -24,7 +24,7 @@ from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
-from django_pgbus.testing.formatting import check_count, listed, times_of
+from django_pgbus.testing.failure_messages import check_count, listed, times_of
 from django_pgbus.testing.inline import queue_names, run_all
 from django_pgbus.testing.matching import as_received
 from django_pgbus.worker.config import QueueGroupSpec

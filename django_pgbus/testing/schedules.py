@@ -21,6 +21,7 @@ from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.stats import ScheduleStats
 from django_pgbus.testing import sql
+from django_pgbus.utils.timezones import aware
 
 
 def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
@@ -71,8 +72,7 @@ def _in_utc(at: object) -> datetime:
         return timezone.now().astimezone(UTC)
     if not isinstance(at, datetime):
         raise TypeError(f"at must be a datetime or None, got {type(at).__name__}.")
-    aware_time = at if timezone.is_aware(at) else timezone.make_aware(at)
-    return aware_time.astimezone(UTC)
+    return aware(at).astimezone(UTC)
 
 
 def _set_next_slots(now: datetime) -> None:

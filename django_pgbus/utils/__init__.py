@@ -1,5 +1,5 @@
 """
-Small helpers for durations, signatures, reprs, locks and interrupts.
+Small helpers for durations, time zones, event loops, signatures, reprs, locks and interrupts.
 
 They know nothing of jobs or of the database, and import no other part of the package.
 """

@@ -26,11 +26,11 @@ from django_pgbus.postgres.values import in_pages
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.scan import Scan
 from django_pgbus.reporting.search import MAX_COUNTED
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.utils.timezones import aware
 
 JOBS_PER_READ: Final = 500
 LEFT_OUT: Final = ngettext_lazy(

@@ -28,9 +28,9 @@ from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.reporting import duplicates
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import reruns as task_reruns
+from django_pgbus.utils.timezones import aware
 
 NEVER_RAN: Final = HarmlessReason(_("it never ran"))
 SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))

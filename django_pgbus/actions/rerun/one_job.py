@@ -32,7 +32,6 @@ from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.reporting import external
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import create, redriving
@@ -40,6 +39,7 @@ from django_pgbus.tasks import reruns as task_reruns
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.utils.reprs import escaped
+from django_pgbus.utils.timezones import aware
 
 _COMPLETED_BEFORE: Final = _("The handler has completed this event before, so its effects will happen again.")
 _NOT_COMPLETED: Final = _(

@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
+from django_pgbus.utils.timezones import aware
 
 MIN_BAR_PERCENT: Final = 0.6  # An instant must stay visible.
 MIN_AXIS_SECONDS: Final = 0.002  # A timeline of a single instant still needs a length to divide by.

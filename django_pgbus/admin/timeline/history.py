@@ -22,7 +22,7 @@ from django_pgbus.formats.document import options_in
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from django_pgbus.reporting.formatting import aware
+from django_pgbus.utils.timezones import aware
 
 
 def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:

@@ -115,7 +115,8 @@ class NatsTransport(Transport):
             future.cancel()
         if isinstance(result, BrokerUnavailable):
             # This exception has no cause or context, since the locals of nats-py's frames hold credentials.
-            raise BrokerUnavailable(f"Broker {self.config.alias!r}: {_without_secrets(result.reason, self.config)}")
+            reason = self.config.without_credentials(result.reason, mask="********")
+            raise BrokerUnavailable(f"Broker {self.config.alias!r}: {reason}")
         return result
 
 
@@ -216,9 +217,3 @@ def _chunks(messages: Sequence[Outgoing]) -> Iterator[Sequence[Outgoing]]:
             yield messages[start:end]
             start = end
             size = 0
-
-
-def _without_secrets(text: str, config: BrokerConfig) -> str:
-    for secret in filter(None, (config.password, config.token)):
-        text = text.replace(secret, "********")
-    return text

@@ -52,6 +52,7 @@ from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import create, default_keys, late_binding, middleware, rules, tracing
 from django_pgbus.tasks.policy import checked_queue, sensitive_of
 from django_pgbus.tasks.task import PgbusTask
+from django_pgbus.utils.event_loops import in_event_loop
 
 REQUIRES_CELERY: Final = Constraints(requires=frozenset({FEATURE}))
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
@@ -136,7 +137,7 @@ def _check_headers(headers: dict[str, Any]) -> None:
 
 def _check_tenant(task: str) -> None:
     # Asking the request's thread for its tenant could deadlock, because that thread may be waiting for this event loop.
-    if connecting.in_coroutine() and tenants.is_unknown_to_coroutine():
+    if in_event_loop() and tenants.is_unknown_to_coroutine():
         raise SynchronousOnlyOperation(
             f"{task} was not sent, because django-tenants has selected no tenant in this event loop. Write "
             "`await sync_to_async(task.delay)(...)`, or send it inside `with tenant_context(request.tenant):`."

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final, TypeVar
 
 from pydantic import AfterValidator, Field
 
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.tasks.results import parsed_id
 

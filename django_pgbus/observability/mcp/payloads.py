@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.observability.mcp import formatting
+from django_pgbus.observability.mcp import output
 from django_pgbus.reporting import masking
 from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.masking import Contents
@@ -35,16 +35,16 @@ def why_redacted(include_payload: bool) -> str:  # noqa: FBT001
 def document(contents: Contents, stored: str, *, show: bool) -> str:
     """Return the masked payload as JSON or, unless `show` is true, only the size of the `stored` payload."""
     if show:
-        return formatting.safe_text(as_json(contents.document))
+        return output.safe_text(as_json(contents.document))
     size = len(stored.encode("utf-8", "surrogatepass"))
     return f"{REDACTED} {size:,} bytes"
 
 
 def text(masked: str, *, show: bool) -> str:
     """Return a masked text or, unless `show` is true or the text is empty, a placeholder."""
-    return formatting.safe_text(masked) if show or not masked else REDACTED
+    return output.safe_text(masked) if show or not masked else REDACTED
 
 
 def exception_class(recorded: Any) -> str:
     """Return the stored dotted path of an exception class, or an empty string if the value is not such a path."""
-    return formatting.safe_name(masking.exception_class(recorded))
+    return output.safe_name(masking.exception_class(recorded))

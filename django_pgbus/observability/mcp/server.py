@@ -28,7 +28,7 @@ from mcp.types import Tool as ToolListing
 
 from django_pgbus import __version__
 from django_pgbus.conf import database
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.observability.sql import READ_ONLY_SESSION

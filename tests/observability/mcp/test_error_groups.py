@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.support import rows
 from tests.support.factories import DeadLetterFactory, DelayedFactory

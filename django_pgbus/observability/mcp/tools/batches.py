@@ -10,8 +10,8 @@ from pydantic import Field
 
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import BatchStats, BatchSummary, Places
-from django_pgbus.observability.mcp import formatting, inputs
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp import inputs, output
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.queues.stats import Count
 
 
@@ -79,10 +79,10 @@ def _one_batch(id: int) -> BatchInfo:
 def _batch_info(summary: BatchSummary, progress: BatchStats, places: Places | None) -> BatchInfo:
     return BatchInfo(
         id=summary.id,
-        description=formatting.safe_name(summary.description),
-        opened_at=formatting.utc(summary.created_at),
-        finished_at=formatting.utc_or_none(summary.finished_at),
-        key=formatting.safe_name(summary.key),
+        description=output.safe_name(summary.description),
+        opened_at=output.utc(summary.created_at),
+        finished_at=output.utc_or_none(summary.finished_at),
+        key=output.safe_name(summary.key),
         total=progress.total,
         succeeded=progress.succeeded,
         failed=progress.failed,

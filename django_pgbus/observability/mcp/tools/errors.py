@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp import inputs, output, payloads
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.reporting import breakers, errors
 from django_pgbus.reporting.search import JobFilter, parse_time
 
@@ -108,11 +108,11 @@ def pgbus_errors(
         groups=[_group_info(group, show_message=show_message) for group in report.groups],
         breakers=[
             OpenBreakerInfo(
-                key=formatting.safe_name(breaker.label),
-                task=formatting.safe_name(breaker.task),
-                exception=formatting.safe_name(breaker.exception),
-                message=formatting.safe_text(breaker.message) if show_message else payloads.REDACTED,
-                opened_at=formatting.utc(breaker.opened_at),
+                key=output.safe_name(breaker.label),
+                task=output.safe_name(breaker.task),
+                exception=output.safe_name(breaker.exception),
+                message=output.safe_text(breaker.message) if show_message else payloads.REDACTED,
+                opened_at=output.utc(breaker.opened_at),
                 job=breaker.job,
             )
             for breaker in open_breakers
@@ -122,7 +122,7 @@ def pgbus_errors(
         retrying=report.retrying,
         complete=report.complete,
         scanned=report.scanned,
-        covered_to=formatting.utc_or_none(report.covered_to),
+        covered_to=output.utc_or_none(report.covered_to),
         cursor=report.cursor,
         redacted=payloads.why_redacted(include_payload),
     )
@@ -132,12 +132,12 @@ def _group_info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupIn
     return ErrorGroupInfo(
         id=group.id,
         state=group.state,
-        task=formatting.safe_name(group.task),
-        exception=formatting.safe_name(group.exception),
-        location=formatting.safe_text(group.location),
-        message=formatting.safe_text(group.message) if show_message else payloads.REDACTED,
+        task=output.safe_name(group.task),
+        exception=output.safe_name(group.exception),
+        location=output.safe_text(group.location),
+        message=output.safe_text(group.message) if show_message else payloads.REDACTED,
         count=group.count,
-        first=formatting.utc(group.first),
-        last=formatting.utc(group.last),
+        first=output.utc(group.first),
+        last=output.utc(group.last),
         sample_id=group.sample_id,
     )

@@ -12,8 +12,8 @@ from pydantic import Field
 
 from django_pgbus.events import stats
 from django_pgbus.events.stats import Copy, Counts
-from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp import inputs, output, payloads
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import as_json
 from django_pgbus.reporting.job import published_event
@@ -127,9 +127,9 @@ def pgbus_events(
         copies=[_event_copy(copy, snapshot) for copy in COPY_READERS[where](text, limit)],
         subscriptions=[
             SubscriptionInfo(
-                pattern=formatting.safe_name(subscription.pattern),
-                handler=formatting.safe_name(subscription.handler),
-                queue=formatting.safe_name(subscription.queue),
+                pattern=output.safe_name(subscription.pattern),
+                handler=output.safe_name(subscription.handler),
+                queue=output.safe_name(subscription.queue),
                 idempotent=subscription.idempotent,
                 served=bool(worker_stats.serving(subscription.queue, snapshot.workers)),
             )
@@ -137,9 +137,9 @@ def pgbus_events(
         ],
         unrouted=[
             UnroutedTopicInfo(
-                topic=formatting.safe_name(unrouted.topic),
+                topic=output.safe_name(unrouted.topic),
                 number=unrouted.number,
-                last_at=formatting.utc(unrouted.last_at),
+                last_at=output.utc(unrouted.last_at),
             )
             for unrouted in stats.unrouted(text, MAX_TOPICS)
         ],
@@ -166,20 +166,20 @@ def pgbus_event(
     published = published_event(copies)
     return EventInfo(
         event_id=event_id,
-        external_id=published.external_id and formatting.safe_text(published.external_id),
-        topic=formatting.safe_name(copies[0].topic or ""),
-        published_at=formatting.utc(copies[0].enqueued_at),
+        external_id=published.external_id and output.safe_text(published.external_id),
+        topic=output.safe_name(copies[0].topic or ""),
+        published_at=output.utc(copies[0].enqueued_at),
         copies=[_event_copy(copy, snapshot) for copy in copies],
         claims=[
             ClaimInfo(
-                handler=formatting.safe_name(claim.handler),
+                handler=output.safe_name(claim.handler),
                 job=claim.message_id,
                 state=_claim_state(claim),
-                until=formatting.utc_or_none(claim.leased_until),
+                until=output.utc_or_none(claim.leased_until),
             )
             for claim in stats.claims_of(event_id)
         ],
-        payload=formatting.safe_text(as_json(published.document)) if show_payload else payloads.REDACTED,
+        payload=output.safe_text(as_json(published.document)) if show_payload else payloads.REDACTED,
         redaction=payloads.why_redacted(include_payload),
     )
 
@@ -195,15 +195,15 @@ def _event_copy(copy: Copy, snapshot: SystemSnapshot) -> EventCopy:
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
-        topic=formatting.safe_name(copy.topic or ""),
-        handler=formatting.safe_name(copy.task),
-        queue=formatting.safe_name(copy.queue),
+        topic=output.safe_name(copy.topic or ""),
+        handler=output.safe_name(copy.task),
+        queue=output.safe_name(copy.queue),
         state=copy.state,
         standing=str(status.state),
-        reason=formatting.safe_text(str(status.reason)),
+        reason=output.safe_text(str(status.reason)),
         attempts=copy.attempts,
-        worker=formatting.safe_name(snapshot.worker_of(copy)),
-        published_at=formatting.utc(copy.enqueued_at),
-        due_at=formatting.utc_or_none(copy.due_at),
-        ended_at=formatting.utc_or_none(copy.ended_at),
+        worker=output.safe_name(snapshot.worker_of(copy)),
+        published_at=output.utc(copy.enqueued_at),
+        due_at=output.utc_or_none(copy.due_at),
+        ended_at=output.utc_or_none(copy.ended_at),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from django_pgbus.observability.mcp import formatting
+from django_pgbus.observability.mcp import output
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.worker.stats import Health
@@ -51,7 +51,7 @@ def pgbus_health() -> HealthInfo:
     workers = report.workers
     return HealthInfo(
         status=report.status,
-        reasons=[formatting.safe_text(reason) for reason in report.reasons],
+        reasons=[output.safe_text(reason) for reason in report.reasons],
         checked_at=datetime.now(UTC),
         queues=None if report.queues is None else len(report.queues),
         ready=totals.ready if totals else None,
@@ -59,11 +59,11 @@ def pgbus_health() -> HealthInfo:
         delayed=totals.delayed if totals else None,
         parked=report.parked,
         dead_letters=totals.dead if totals else None,
-        oldest_ready_seconds=formatting.rounded(totals.oldest_ready) if totals else None,
-        paused_queues=[formatting.safe_name(name) for name in totals.paused] if totals else None,
+        oldest_ready_seconds=output.rounded(totals.oldest_ready) if totals else None,
+        paused_queues=[output.safe_name(name) for name in totals.paused] if totals else None,
         workers=None if workers is None else sum(worker.takes_jobs for worker in workers),
         silent_workers=None if workers is None else sum(worker.health is Health.SILENT for worker in workers),
-        oldest_transaction_seconds=formatting.rounded(report.oldest_transaction),
+        oldest_transaction_seconds=output.rounded(report.oldest_transaction),
         relay_lag=None if report.relays is None else sum(relay.lag for relay in report.relays),
         inbox_pending=None if report.inboxes is None else sum(inbox.pending or 0 for inbox in report.inboxes),
     )

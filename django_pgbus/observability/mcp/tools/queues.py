@@ -9,8 +9,8 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from django_pgbus.insights.stats import empty_if_unreadable, paces
-from django_pgbus.observability.mcp import formatting, inputs
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp import inputs, output
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
@@ -92,7 +92,7 @@ def _describe(queues: list[stats.QueueStats]) -> list[Queue]:
 def _queue(view: QueueView) -> Queue:
     queue = view.stats
     return Queue(
-        name=formatting.safe_name(queue.name),
+        name=output.safe_name(queue.name),
         state=QUEUE_STATES[view.status],
         failing=view.is_failing,
         ready=queue.ready,
@@ -100,10 +100,10 @@ def _queue(view: QueueView) -> Queue:
         delayed=queue.delayed,
         parked=queue.parked,
         dead_letters=queue.dead,
-        oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
-        next_due_seconds=formatting.rounded(queue.seconds_until_next_due),
-        paused_at=formatting.utc_or_none(queue.paused_at),
-        paused_by=formatting.safe_name(queue.paused_by),
-        paused_until=formatting.utc_or_none(queue.paused_until),
-        workers=[formatting.safe_name(worker.label) for worker in view.workers[: inputs.MAX_ROWS]],
+        oldest_ready_seconds=output.rounded(queue.oldest_ready),
+        next_due_seconds=output.rounded(queue.seconds_until_next_due),
+        paused_at=output.utc_or_none(queue.paused_at),
+        paused_by=output.safe_name(queue.paused_by),
+        paused_until=output.utc_or_none(queue.paused_until),
+        workers=[output.safe_name(worker.label) for worker in view.workers[: inputs.MAX_ROWS]],
     )

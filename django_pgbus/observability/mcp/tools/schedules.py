@@ -8,7 +8,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.observability.mcp import inputs, output, payloads
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats, State
@@ -99,10 +99,10 @@ def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
     contents = Contents(Code("task", task_at(target.path)), definition.payload)
     return ScheduleInfo(
         id=schedule.id,
-        name=formatting.safe_name(definition.name),
+        name=output.safe_name(definition.name),
         state=schedule.state,
         in_code=schedule.in_code,
-        task=formatting.safe_name(target.path),
+        task=output.safe_name(target.path),
         payload=payloads.document(contents, definition.payload, show=show_payload),
         queue=target.queue,
         priority=target.priority,
@@ -112,7 +112,7 @@ def _schedule(schedule: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
         missed=definition.missed,
         max_missed=definition.max_missed,
         overlap=definition.overlap,
-        paused_by=formatting.safe_name(schedule.paused_by),
+        paused_by=output.safe_name(schedule.paused_by),
         next_slot=schedule.next_slot,
         late_seconds=round(schedule.late_seconds, 3),
         last_slot=schedule.last_slot,

@@ -12,8 +12,8 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp import inputs, output, payloads
+from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import as_json
@@ -184,12 +184,12 @@ def pgbus_stream(
         stream=_stream(stream, snapshot),
         leases=[
             RangeInfo(
-                group=formatting.safe_name(groups_by_id[lease.group_id].name),
+                group=output.safe_name(groups_by_id[lease.group_id].name),
                 low=lease.low,
                 high=lease.high,
-                worker=formatting.safe_name(snapshot.name_of(lease.worker)),
-                claimed_at=formatting.utc(lease.claimed_at),
-                until=formatting.utc(lease.until),
+                worker=output.safe_name(snapshot.name_of(lease.worker)),
+                claimed_at=output.utc(lease.claimed_at),
+                until=output.utc(lease.until),
                 lapsed=lease.expired,
             )
             for lease in stats.leases(groups_by_id, MAX_LISTED_LEASES)
@@ -201,20 +201,20 @@ def pgbus_stream(
             for failed in stats.exceptions(groups_by_id, MAX_LISTED_FAILED_ENTRIES)
         ],
         kept_for=[
-            f"Group {formatting.safe_name(pin.group)} has not handled entries that are past their retention: "
+            f"Group {output.safe_name(pin.group)} has not handled entries that are past their retention: "
             f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
-        redaction=payloads.why_redacted(include_payload) or formatting.safe_text(hidden_because),
+        redaction=payloads.why_redacted(include_payload) or output.safe_text(hidden_because),
     )
 
 
 def _stream(stream: StreamState, snapshot: SystemSnapshot) -> StreamInfo:
     return StreamInfo(
-        name=formatting.safe_name(stream.name),
+        name=output.safe_name(stream.name),
         head=stream.head,
         oldest=stream.oldest,
-        oldest_seconds=formatting.rounded(stream.oldest_seconds),
+        oldest_seconds=output.rounded(stream.oldest_seconds),
         entries=stream.entries,
         bytes=stream.bytes,
         partitions=stream.partitions,
@@ -228,17 +228,17 @@ def _group(stream: StreamState, group: GroupState, snapshot: SystemSnapshot) -> 
     followed = is_followed(stream, group, snapshot.workers)
     backoff = group.backoff
     return GroupInfo(
-        name=formatting.safe_name(group.name),
-        handler=formatting.safe_name(group.handler),
+        name=output.safe_name(group.name),
+        handler=output.safe_name(group.handler),
         standing=_standing(group, followed=followed),
         lag=group.lag,
-        lag_seconds=formatting.rounded(group.lag_seconds),
+        lag_seconds=output.rounded(group.lag_seconds),
         claimed=group.claimed,
         committed=group.committed,
-        paused_at=formatting.utc_or_none(group.paused_at),
-        backoff_since=formatting.utc_or_none(backoff.since) if backoff else None,
-        backoff_until=formatting.utc_or_none(backoff.until) if backoff else None,
-        backoff_reason=formatting.safe_text(backoff.reason) if backoff else None,
+        paused_at=output.utc_or_none(group.paused_at),
+        backoff_since=output.utc_or_none(backoff.since) if backoff else None,
+        backoff_until=output.utc_or_none(backoff.until) if backoff else None,
+        backoff_reason=output.safe_text(backoff.reason) if backoff else None,
         followed=followed,
         in_order_of_a_key=group.keyed,
         routes_into_queues=group.routes,
@@ -285,16 +285,16 @@ def _failed_entry(
     elif stored_payload is None:
         payload = ""
     else:
-        payload = formatting.safe_text(as_json(payloads.MASK if is_hidden else masked_payload))
+        payload = output.safe_text(as_json(payloads.MASK if is_hidden else masked_payload))
     return FailedEntryInfo(
         id=failed.id,
-        group=formatting.safe_name(group.name),
+        group=output.safe_name(group.name),
         position=failed.position,
         status=failed.status,
         attempts=failed.attempts,
-        due_at=formatting.utc(failed.due_at),
-        failed_at=formatting.utc_or_none(failed.failed_at),
-        key=formatting.safe_name(failed.key or ""),
+        due_at=output.utc(failed.due_at),
+        failed_at=output.utc_or_none(failed.failed_at),
+        key=output.safe_name(failed.key or ""),
         halts_key=failed.halts_key,
         exception=payloads.exception_class(failed.exception),
         payload=payload,
@@ -307,5 +307,5 @@ def holds(group: GroupState, snapshot: SystemSnapshot) -> list[str]:
     if group.halt_reason is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         return [f"{HALT_REASON_TEXTS[group.halt_reason]} {advice}"]
-    sentences = explain_blockers(group, snapshot, formatting.format_timestamp, formatting.age)
-    return [formatting.safe_text(sentence) for sentence in sentences]
+    sentences = explain_blockers(group, snapshot, output.format_timestamp, output.age)
+    return [output.safe_text(sentence) for sentence in sentences]

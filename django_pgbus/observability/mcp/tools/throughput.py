@@ -10,7 +10,7 @@ from pydantic import Field
 
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Runs, Window
-from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp import inputs, output
 from django_pgbus.reporting.task_names import stored_names
 
 Grouping = Literal["tasks", "queues"]
@@ -102,12 +102,12 @@ def pgbus_throughput(
         step_seconds=time_window.step,
         series=[
             IntervalInfo(
-                at=formatting.utc(point.at),
+                at=output.utc(point.at),
                 succeeded=point.succeeded,
                 failed=point.failed,
                 dead=point.dead,
-                run_p95_seconds=formatting.rounded(point.run_p95),
-                wait_p95_seconds=formatting.rounded(point.wait_p95),
+                run_p95_seconds=output.rounded(point.run_p95),
+                wait_p95_seconds=output.rounded(point.wait_p95),
             )
             for point in stats.series(time_window, task, queue, other_names=stored_names(task))
         ],
@@ -116,8 +116,8 @@ def pgbus_throughput(
 
 def _runs_info(runs: Runs) -> RunsInfo:
     return RunsInfo(
-        task=formatting.safe_name(runs.task),
-        queue=formatting.safe_name(runs.queue),
+        task=output.safe_name(runs.task),
+        queue=output.safe_name(runs.queue),
         runs=runs.number,
         succeeded=runs.succeeded,
         failed=runs.failed,
@@ -125,11 +125,11 @@ def _runs_info(runs: Runs) -> RunsInfo:
         snoozed=runs.snoozed,
         failure_rate=round(runs.failure_rate, 4),
         run_seconds=round(runs.run_seconds, 3),
-        run_average_seconds=formatting.rounded(runs.run_average),
-        run_p50_seconds=formatting.rounded(runs.run_percentile(0.5)),
-        run_p95_seconds=formatting.rounded(runs.run_percentile(0.95)),
-        run_p99_seconds=formatting.rounded(runs.run_percentile(0.99)),
+        run_average_seconds=output.rounded(runs.run_average),
+        run_p50_seconds=output.rounded(runs.run_percentile(0.5)),
+        run_p95_seconds=output.rounded(runs.run_percentile(0.95)),
+        run_p99_seconds=output.rounded(runs.run_percentile(0.99)),
         longest_seconds=round(runs.longest, 3),
-        wait_average_seconds=formatting.rounded(runs.wait_average),
-        wait_p95_seconds=formatting.rounded(runs.wait_percentile(0.95)),
+        wait_average_seconds=output.rounded(runs.wait_average),
+        wait_p95_seconds=output.rounded(runs.wait_percentile(0.95)),
     )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp import inputs, output
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health
 
@@ -55,19 +55,19 @@ def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
         workers=[
             WorkerInfo(
                 id=worker.id,
-                name=formatting.safe_name(worker.name),
-                host=formatting.safe_name(worker.host),
+                name=output.safe_name(worker.name),
+                host=output.safe_name(worker.host),
                 pid=worker.pid,
                 version=worker.version,
                 health=worker.health,
                 takes_jobs=worker.takes_jobs,
                 dispatcher=worker.dispatcher,
-                queues=formatting.safe_name(worker.queues),
-                streams=formatting.safe_name(worker.streams),
+                queues=output.safe_name(worker.queues),
+                streams=output.safe_name(worker.streams),
                 running=worker.running,
                 threads=worker.capacity,
                 superseded=worker.superseded,
-                started_at=formatting.utc(worker.started_at),
+                started_at=output.utc(worker.started_at),
                 last_beat_seconds=round(worker.silent_for, 3),
                 lease_seconds=worker.lease,
             )

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.health import age
 from django_pgbus.utils.reprs import escaped as escaped
+from django_pgbus.utils.timezones import aware
 
 GAP: Final = "  "
 MIN_SHORTENED_WIDTH: Final = 24
