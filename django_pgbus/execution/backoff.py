@@ -1,5 +1,5 @@
 """
-Compute how long a job waits before it is retried. Tasks, handlers and workflow steps all use this.
+Compute how long a job waits before it is retried. Tasks, handlers and steps all use this.
 
 After a failure, the wait comes from the `backoff` function that the task or handler declares, or else from the `BACKOFF_*`
 settings. A job that raises `TryLater`, to say that a service is down, uses no attempt and has a shorter series of waits.

@@ -70,7 +70,7 @@ class JobRun:
     result_is_unstorable: bool = False
     # A retry that the task itself has asked for. It overrules the task's retry rules.
     requested_retry: outcomes.RetryAs | None = None
-    # The retry that a feature has already granted when a workflow's step failed.
+    # The retry that a feature has already granted when a step failed.
     uncounted_retry: UncountedRetry | None = None
     # Once chosen, it stands even if the worker's own code fails afterwards.
     outcome: Outcome | None = None

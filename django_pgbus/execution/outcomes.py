@@ -256,17 +256,17 @@ def expire(
     )
 
 
-# --- End a run between two steps of a workflow --------------------------------------------------------------
-# The workflow functions raise an exception and also save it in `Delivery.halt`. The executor takes the outcome from there,
+# --- End a run between two steps ----------------------------------------------------------------------------
+# Steps raise an exception and also save it in `Delivery.halt`. The executor takes the outcome from there,
 # so it does not matter whether the job's code catches, replaces or groups the exception.
 
 
 class Suspension(BaseException):
-    """Ends the run of a workflow, which continues in a later run. `except Exception` does not catch it."""
+    """Ends the run of a job, which continues in a later run. `except Exception` does not catch it."""
 
 
 class StepPending(Suspension):
-    """The workflow waits at a step, for at most `seconds`. `wait` names the step, and the messages that end the wait."""
+    """The job waits at a step, for at most `seconds`. `wait` names the step, and the messages that end the wait."""
 
     def __init__(self, seconds: float, wait: AwaitedStep) -> None:
         super().__init__(f"The workflow waits at step {wait.step!r}.")
@@ -275,7 +275,7 @@ class StepPending(Suspension):
 
 
 class WorkerStopping(Suspension):
-    """The worker is stopping, so the workflow is requeued before its next step."""
+    """The worker is stopping, so the job is requeued before its next step."""
 
 
 class UncountedStepRetry(Suspension):
@@ -288,7 +288,7 @@ class UncountedStepRetry(Suspension):
 
 
 class Restarting(Suspension):
-    """The workflow has called restart(), so it succeeds and `successor` is enqueued."""
+    """The job has called restart(), so it succeeds and `successor` is enqueued."""
 
     def __init__(self, successor: NewJob) -> None:
         super().__init__("The workflow restarts.")
@@ -296,7 +296,7 @@ class Restarting(Suspension):
 
 
 def restarted(invocation: Invocation, successor: NewJob) -> Success:
-    """Return the outcome of a workflow that has called restart(), and prepare its report."""
+    """Return the outcome of a job that has called restart(), and prepare its report."""
     ended = time.monotonic()
     result = {"restarted_as": str(successor.id)}
 
@@ -314,13 +314,13 @@ def snoozed(
     """
     Return the outcome of a run that asked to continue after `seconds`, and prepare its report.
 
-    `wait` is given for a workflow that waits at a step. A job that could not continue before its deadline expires instead.
+    `wait` is given for a job that waits at a step. A job that could not continue before its deadline expires instead.
     """
     until_deadline = seconds_left(invocation)
     if until_deadline is not None and seconds >= until_deadline:
         if until_deadline <= 0 or not _may_be_woken_by_message(wait):
             return expire(sender, invocation)
-        # Say a workflow waits up to a day for a message, and expires in an hour. The message may still come in time, so
+        # Say a job waits up to a day for a message, and expires in an hour. The message may still come in time, so
         # the job waits for that hour, and expires only then.
         seconds = until_deadline
 
@@ -338,12 +338,12 @@ def snoozed(
 
 
 def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
-    if wait is None:  # This is a plain snooze, and not a workflow's step.
+    if wait is None:  # This is a plain snooze, and not a step.
         return False
     if wait.key:  # A step that only sleeps has no message key.
         return True
 
-    # An async workflow can wait at several steps at once.
+    # An async job can wait at several steps at once.
     return any(message_key for _step, message_key in wait.also)
 
 

@@ -62,7 +62,7 @@ class PoolCall:
     """
     A call that a job has submitted to a `ThreadPoolExecutor`.
 
-    A workflow stores the error of a step in such a call only if its code may have seen that error, so this records who has
+    The error of a step in such a call is stored only if the job may have seen that error, so this records who has
     read the call's future. Where a `PoolCall` is expected, None stands for code outside any, such as the job's own thread.
     """
 
@@ -90,7 +90,7 @@ class PoolCall:
         """
         Return whether this call raises within `timeout` seconds, and the code that asks cannot have learnt that.
 
-        Say a workflow runs steps A and B in a pool, and A fails. B cannot be reacting to that error, unless somebody has
+        Say a job runs steps A and B in a pool, and A fails. B cannot be reacting to that error, unless somebody has
         read A's future and could have told B.
         """
         # Wait for this call to end, because its error may still be on the way out of it.
@@ -189,7 +189,7 @@ def take_read_errors(job: Delivery) -> list[PoolCall]:
     """
     Return the failed pool calls whose errors `job` has read from their futures, and forget them.
 
-    The job's workflow asks for these, because its code may have caught such an error and acted on it.
+    The job's `workflow` asks for these, because its code may have caught such an error and acted on it.
     """
     calls_by_parent = _read_errors.get(job, {})
 
@@ -248,7 +248,7 @@ def calling_job() -> Delivery | None:
     Return the task's job that the caller works for, even if that job has ended, or None.
 
     In an event handler this returns None. A handler's job is in `handler_job` and not in `current_job`, because handlers
-    cannot use workflows, progress or `is_cancelled()`. `running_task_or_handler()` finds both kinds.
+    cannot use steps, progress or `is_cancelled()`. `running_task_or_handler()` finds both kinds.
     """
     origin = _origin()
     if origin is None:
@@ -521,7 +521,7 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
         if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
             pool_call.first_read_at_by_reader.setdefault(current_pool_call(), time.monotonic())
             if pool_call.has_raised:
-                # The job's code may act on the error, which its workflow must know.
+                # The job's code may act on the error, which its `workflow` must know.
                 _add_read_error(origin.job, pool_call)
         del future  # Avoid a reference cycle: the future holds its exception, whose traceback holds this frame.
 
@@ -529,7 +529,7 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
 def _add_read_error(job: Delivery, call: PoolCall) -> None:
     _read_errors.setdefault(job, {})[call.parent] = call
 
-    # A job has no workflow until it calls a workflow function, which then takes the errors that were read before.
+    # A job has no `workflow` until its first step, which then takes the errors that were read before.
     if job.workflow is not None:
         job.workflow.take_read_errors()
 

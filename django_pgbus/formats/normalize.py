@@ -55,7 +55,7 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
     If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
     their paths and types are appended to that list (see `typed_values.py`). Otherwise they are rejected, and so are bytes.
 
-    The paths in `types` also start with `name`, unless `root` is given. A workflow step passes `root="result"`, because
+    The paths in `types` also start with `name`, unless `root` is given. A step passes `root="result"`, because
     its errors must name the step, while its value is decoded like a job's result.
     """
     walk = _Walk(root or name, types)

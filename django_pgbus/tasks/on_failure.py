@@ -142,7 +142,7 @@ def _inherited_secrets(task: AnyTask, failure_task: AnyTask) -> list[str]:
 
     If the two have different parameters, a secret may arrive under another name. The result is then ["*"], for all of them.
     """
-    # An entry such as "step:charge" names a workflow step, not an argument.
+    # An entry such as "step:charge" names a step, not an argument.
     names = [name for name in sensitive_of(task) if not name.startswith(STEP_PREFIX)]
     if not names:
         return []

@@ -262,7 +262,7 @@ class History:
         """
         Return the stored attempts in which the job's worker was lost. `attempts` is the job's current count of attempts.
 
-        Only that many of the latest entries are considered. Older ones are from before a redrive, or before a workflow's
+        Only that many of the latest entries are considered. Older ones are from before a redrive, or before the job's
         latest step, which both restart the count.
         """
         if attempts <= 0:

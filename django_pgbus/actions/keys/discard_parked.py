@@ -112,7 +112,7 @@ class DiscardParked(Action):
 
 
 def _started_workflows(key: KeyStats) -> Count:
-    return blocked_executions.started_workflows("semaphore", key.key)
+    return blocked_executions.count_with_steps("semaphore", key.key)
 
 
 def _kept_workflows_message(kept: Count) -> str:
