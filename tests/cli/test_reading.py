@@ -17,7 +17,7 @@ from django.db import OperationalError
 import django_pgbus
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
 from django_pgbus.conf import database, get_settings
-from django_pgbus.management.cli import status, terminal
+from django_pgbus.management.cli import layout, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
 from django_pgbus.testing import consume_stream
 from tests import jobs
@@ -152,8 +152,8 @@ def test_sensitive_values_are_masked():
 
 
 def test_a_table_fits_the_terminal_and_aligns_wide_characters():
-    lines = terminal.table(("~name", ">n", "unused"), [("日本語" * 20, 1, ""), ("e\u0301", 20, None)], screen_width=40)
-    assert {terminal.width(one) for one in lines} == {40}
+    lines = layout.table(("~name", ">n", "unused"), [("日本語" * 20, 1, ""), ("e\u0301", 20, None)], screen_width=40)
+    assert {layout.width(one) for one in lines} == {40}
 
 
 def test_watch_outlasts_an_outage_and_ends_with_ctrl_c():

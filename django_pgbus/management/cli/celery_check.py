@@ -13,7 +13,7 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.management.cli.terminal import align_right
+from django_pgbus.management.cli.layout import align_right
 from django_pgbus.utils.reprs import first_few
 
 # This is imported only when the command runs, because it imports Celery. The usual lookup through `features.py` would

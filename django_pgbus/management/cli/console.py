@@ -18,7 +18,7 @@ from uuid import UUID
 
 from django.core.management.base import CommandError, OutputWrapper
 
-from django_pgbus.management.cli import terminal
+from django_pgbus.management.cli import layout
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
 from django_pgbus.utils.reprs import escaped as escaped
@@ -66,7 +66,7 @@ class Terminal:
         headings = list(rows[0]) if rows else []
         cells = [list(row.values()) for row in rows]
         screen_width = shutil.get_terminal_size().columns if self._stdout.isatty() else None
-        for line in terminal.table(headings, cells, screen_width=screen_width):
+        for line in layout.table(headings, cells, screen_width=screen_width):
             self.line(line)
 
     def clear(self) -> None:

@@ -16,6 +16,7 @@ from django_pgbus.management.cli import dead_entries
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.groups import stream_or_group
+from django_pgbus.management.cli.layout import error_line
 from django_pgbus.management.cli.options import (
     add_filters,
     add_limit,
@@ -28,7 +29,6 @@ from django_pgbus.management.cli.options import (
     read_states,
     read_text,
 )
-from django_pgbus.management.cli.terminal import error_line
 from django_pgbus.reporting import breakers
 from django_pgbus.reporting.breakers import OpenBreaker
 from django_pgbus.reporting.dead_entries import EntryGroup, entry_groups

@@ -19,6 +19,7 @@ from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import JobRow, ListedJob
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.layout import align_right, error_line, may_shorten, relative
 from django_pgbus.management.cli.options import (
     add_filters,
     add_limit,
@@ -30,7 +31,6 @@ from django_pgbus.management.cli.options import (
     read_limit,
     read_text,
 )
-from django_pgbus.management.cli.terminal import align_right, error_line, may_shorten, relative
 from django_pgbus.postgres.values import in_pages
 from django_pgbus.reporting import export, job_status, search
 from django_pgbus.reporting.formatting import timestamp

@@ -10,8 +10,8 @@ from django.core.management.base import CommandError
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.layout import align_right, duration, may_shorten
 from django_pgbus.management.cli.options import add_limit, read_limit, read_text
-from django_pgbus.management.cli.terminal import align_right, duration, may_shorten
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.inputs import suggestion
 from django_pgbus.schedules import stats

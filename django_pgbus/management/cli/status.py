@@ -20,8 +20,8 @@ from django_pgbus.conf import database
 from django_pgbus.insights.stats import empty_if_unreadable, paces
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.layout import align_right, duration
 from django_pgbus.management.cli.options import parse_integer, read_parsed
-from django_pgbus.management.cli.terminal import align_right, duration
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
