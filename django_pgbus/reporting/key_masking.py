@@ -2,27 +2,27 @@
 Mask sensitive arguments in the names of a job's keys, such as "login-********".
 
 A job stores the masked name in its constraints when it is enqueued. A stored job can lack one, for example if its task
-declared the argument sensitive only later. This module computes the name from the job's arguments.
+or handler declared the value sensitive only later. This module computes the name from the job's payload.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from django.apps import apps
 
-from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.payload import decode_leniently
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import concurrency_stats as concurrency_stats
+from django_pgbus.queues.requirements import HANDLER_LIMIT
+from django_pgbus.reporting.masking import Code, Codes, handler_for_any_topic, masked_payload
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
-from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import masked_key
 
 if TYPE_CHECKING:
@@ -48,26 +48,30 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
 
     Each job is given as (id, task path, constraints), where `constraints` is the JSON column that stores its keys.
 
-    Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
+    Return {id: masked constraints} for the jobs that changed. Makes one query if any job may have sensitive values.
     """
     jobs_with_keys = [_Job(id, path, constraints.parse_or_empty(text)) for id, path, text in jobs if text is not None]
-    sensitive_tasks = _sensitive_tasks({job.task for job in jobs_with_keys if job.constraints.rules})
-    sensitive_jobs = [job for job in jobs_with_keys if job.task in sensitive_tasks]
-    payloads = dict(job_columns([job.id for job in sensitive_jobs], "id", "payload"))
+    may_be_sensitive = cache(_may_be_sensitive)
+    sensitive_jobs = [
+        job
+        for job in jobs_with_keys
+        if job.constraints.rules and may_be_sensitive(job.task, is_handler=HANDLER_LIMIT in job.constraints.requires)
+    ]
+    secrets_by_id = _secrets_of_jobs([job.id for job in sensitive_jobs])
 
     changed = {}
     for job in sensitive_jobs:
-        secrets = _secrets(sensitive_tasks[job.task], payloads.get(job.id, ""))
+        secrets = secrets_by_id.get(job.id)
         masked = job.constraints.changed(partial(_masked_rule, secrets=secrets))
         if masked != job.constraints:
             changed[job.id] = masked.text()
     return changed
 
 
-def _sensitive_tasks(paths: set[str]) -> dict[str, AnyTask]:
-    """Return those of the tasks that can be imported and declare sensitive arguments, by path."""
-    tasks = {path: task_at(path) for path in paths}
-    return {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
+def _may_be_sensitive(path: str, *, is_handler: bool) -> bool:
+    """Return whether a task or handler can be imported, and its jobs may have values that are declared sensitive."""
+    code = handler_for_any_topic(path) if is_handler else Code("task", task_at(path))
+    return bool(code.sensitive)
 
 
 def masked_jobs(jobs: Sequence[J]) -> list[J]:
@@ -99,10 +103,19 @@ def job_columns(ids: Collection[int], *columns: str) -> list[Any]:
     return list(first.union(*rest, all=True))
 
 
-def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
-    """Return the values of a job's sensitive arguments, or None if its payload cannot be decoded."""
+def _secrets_of_jobs(ids: Collection[int]) -> dict[int, list[Any] | None]:
+    codes = Codes()
+    rows = job_columns(ids, "id", "task", "topic", "event_id", "payload")
+    return {id: _secrets(codes.of(path, topic, event_id), payload) for id, path, topic, event_id, payload in rows}
+
+
+def _secrets(code: Code, payload: str) -> list[Any] | None:
+    """Return a job's sensitive values, or None if its payload cannot be decoded."""
+    if code.kind != "task":
+        masked = masked_payload(code, payload)
+        return masked.secrets if masked else None
     try:
-        return secrets_of(task, *decode_leniently(payload))
+        return secrets_of(code.imported, *decode_leniently(payload))
     except InvalidPayload:
         return None
 

@@ -169,10 +169,16 @@ def _code_for_any_topic(path: str, topic: str | None, event_id: UUID | None) -> 
     if topic is None and event_id is None:  # An event that was inserted without `publish` may lack a topic.
         return Code("task", task_at(path))
 
-    stream_declarations.import_groups()  # This imports the other readers, including the handlers of events.
     if topic is not None and kind_of(topic) == "entry":
+        stream_declarations.import_groups()  # This imports the other readers.
         stream, _, group = topic.partition("/")
         return Code("entry", consumer_of(stream, group, path), stream_declarations.sensitive_keys(stream))
+    return handler_for_any_topic(path)
+
+
+def handler_for_any_topic(path: str) -> Code:
+    """Import the handler that a job names, with the sensitive keys of every topic."""
+    stream_declarations.import_groups()  # This imports the other readers, including the handlers of events.
     return Code("handler", handler_at(path), event_declarations.sensitive_keys(topic=None))
 
 

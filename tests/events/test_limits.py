@@ -39,6 +39,8 @@ from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed,
 from django_pgbus.queues.message import Level, identity_of
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import key_masking
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.tasks.redriving import redrive
 from django_pgbus.testing import deliver_published, enqueued, published, run_enqueued
@@ -376,6 +378,18 @@ def test_a_credential_in_a_key_is_masked():
     publish("limited.secret", {"password": "correct-horse"})
     deliver_published()
     assert seen == ["login-********"]
+
+
+@pytest.mark.parametrize("topic", ["limited.above", "limited.wrapped", "limited.class"])
+def test_a_key_is_masked_once_a_deploy_declares_its_value_sensitive(topic):
+    ids = [start(topic, id="DE89370400").id, park(topic, id="DE89370400")]
+    assert key_masking.names_of(ids) == {}
+
+    [handler] = [handler for handler in handlers.values() if topic in handler.patterns]
+    handlers[handler.path] = replace(handler, policy=replace(handler.policy, sensitive=("id",)))
+
+    for id in ids:
+        assert key_masking.names_of([id]) == {"payout-DE89370400": f"payout-{MASK}"}
 
 
 def test_the_key_function_runs_in_the_tenant_of_the_event(settings):
