@@ -884,7 +884,7 @@ This is what you give up:
 In the process pool, all threads of a child still work for its job. You cannot disable `threads` while Python lets threads
 inherit a context, which is the default of free-threaded builds.
 
-With all three disabled, every row of the contract of jobs (`tests/contract/table.py` in the repository) still holds.
+With all three disabled, every row of the contract of jobs (`tests/guarantees/table.py` in the repository) still holds.
 
 A patch without a group cannot be disabled, because a feature would go wrong in silence. For example, without that of
 `ThreadPoolExecutor.submit`, concurrent async jobs would share each other's tenant and database session."""

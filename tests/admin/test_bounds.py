@@ -17,9 +17,9 @@ from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, D
 from django_pgbus.uniqueness.models import UniquenessKey
 from tests.admin.seeding import seed
 from tests.support.factories import WorkerFactory
+from tests.support.scale import measure
+from tests.support.scale.pages import Page
 from tests.support.sessions import exceed_statement_timeout
-from tools.scale import measure
-from tools.scale.pages import Page
 
 pytestmark = pytest.mark.django_db
 

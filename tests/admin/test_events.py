@@ -53,8 +53,8 @@ from tests.support.factories import (
 from tests.support.locks_page import logged, open_confirmation, post_confirmation
 from tests.support.markup import EVIL, harmless, listed_ids, outcomes
 from tests.support.queueing import complete
-from tools.scale.measure import visit
-from tools.scale.pages import Page
+from tests.support.scale.measure import visit
+from tests.support.scale.pages import Page
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_subscription_changelist"

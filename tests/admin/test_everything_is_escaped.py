@@ -23,9 +23,9 @@ from tests.admin.hostile import CONTROLS, EVIL
 from tests.support.factories import SuperuserFactory
 from tests.support.markup import ESCAPED, harmless
 from tests.support.rows import now
-from tools.scale import pages
-from tools.scale.pages import Examples, Page, every_page
-from tools.scale.seed import seed
+from tests.support.scale import pages
+from tests.support.scale.pages import Examples, Page, every_page
+from tests.support.scale.seed import seed
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 

@@ -14,9 +14,9 @@ from django.contrib.auth.models import Permission
 from django_pgbus.models import ConsumerGroup, EntryException
 from tests.admin import consumers
 from tests.support.rows import HANDLER
+from tests.support.scale.pages import Examples, every_page
+from tests.support.scale.seed import analyze, seed
 from tests.support.sessions import execute
-from tools.scale.pages import Examples, every_page
-from tools.scale.seed import analyze, seed
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.usefixtures("unlogged_refusals")]
 

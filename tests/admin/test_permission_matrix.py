@@ -29,9 +29,9 @@ from django_pgbus.workflows.models import WorkflowWait
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.support.factories import ArchivedFactory, MessageFactory, StoredStepFactory, SuperuserFactory, UserFactory
 from tests.support.rows import now
-from tools.scale import pages
-from tools.scale.pages import MONITORS, OURS, Examples, NoExample
-from tools.scale.seed import analyze, seed
+from tests.support.scale import pages
+from tests.support.scale.pages import MONITORS, OURS, Examples, NoExample
+from tests.support.scale.seed import analyze, seed
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 

@@ -8,10 +8,10 @@ from django.db import transaction
 from django.urls import path
 
 from tests.support.factories import SuperuserFactory
-from tools.scale import pages
-from tools.scale.measure import MOST_QUERIES, MOST_STEP_QUERIES, MOST_STEPS, Visit, visit_all
-from tools.scale.pages import NoExample, every_page
-from tools.scale.seed import analyze, seed
+from tests.support.scale import pages
+from tests.support.scale.measure import MOST_QUERIES, MOST_STEP_QUERIES, MOST_STEPS, Visit, visit_all
+from tests.support.scale.pages import NoExample, every_page
+from tests.support.scale.seed import analyze, seed
 
 FEW, MANY = 200, 2000
 

@@ -1,4 +1,8 @@
-"""No module imports a test module, which would also declare that module's tasks and handlers."""
+"""
+No module imports a test module, which would also declare that module's tasks and handlers.
+
+Tools import the helpers of tests, so only the tests of tools import tools.
+"""
 
 from __future__ import annotations
 
@@ -28,3 +32,9 @@ def test_no_module_imports_a_test_module():
 )
 def test_each_form_of_import_is_found(source):
     assert imports_a_test_module(source)
+
+
+def test_only_the_tests_of_tools_import_tools():
+    imports_tools = re.compile(r"^\s*(from|import) tools\b", re.MULTILINE)
+    importers = [file for file in TESTS.rglob("*.py") if imports_tools.search(file.read_text(encoding="utf-8"))]
+    assert {file.relative_to(TESTS).parts[0] for file in importers} == {"tools"}

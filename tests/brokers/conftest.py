@@ -7,8 +7,8 @@ import uuid
 import pytest
 
 from django_pgbus.brokers.transports import reset_transports
+from tests.support.nats_cluster import NatsCluster, NatsServerMissing, find_server
 from tests.support.transports import MEMORY_TRANSPORT
-from tools.brokers.cluster import NatsCluster, NatsServerMissing, find_server
 
 
 @pytest.fixture(autouse=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
+from tests.support.nats_cluster import NatsCluster
 from tests.support.waiting import until
-from tools.brokers.cluster import NatsCluster
 
 QUIET_SECONDS = 0.3  # Three of the server's flush intervals. It sends no notice of a flush.
 

@@ -14,7 +14,7 @@ import pytest
 from django_pgbus.brokers.transports import BrokerUnavailable, jetstream, nats_connection
 from tests.brokers.clients import Client, ids, retried, until
 from tests.brokers.nats_files import wait_until_consumers_are_saved
-from tools.brokers.cluster import HOST, NatsCluster
+from tests.support.nats_cluster import HOST, NatsCluster
 
 pytestmark = [pytest.mark.usefixtures("nats_installed")]
 

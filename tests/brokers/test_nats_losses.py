@@ -18,8 +18,8 @@ from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
 from tests.brokers.inboxes import running, signals_logged
 from tests.brokers.nats_files import wait_until_consumers_are_saved
+from tests.support.nats_cluster import NatsCluster
 from tests.support.waiting import until
-from tools.brokers.cluster import NatsCluster
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -31,8 +31,8 @@ from django_pgbus.brokers.transports import (
     reset_transports,
 )
 from django_pgbus.conf import get_settings, problems
+from tests.support.nats_cluster import HOST, NatsCluster
 from tests.support.pages import blocks_of
-from tools.brokers.cluster import HOST, NatsCluster
 
 # Random, because a debug page shows the source code around each frame.
 RIGHT, WRONG = f"s{secrets.token_hex(12)}", f"s{secrets.token_hex(12)}"

@@ -17,8 +17,8 @@ from nats.aio.client import Client as NatsClient
 
 from django_pgbus.brokers.transports import BrokerUnavailable
 from tests.brokers.clients import Client, ids, retried, until
-from tools.brokers import cluster
-from tools.brokers.cluster import HOST, NatsCluster, NatsServerMissing
+from tests.support import nats_cluster as cluster
+from tests.support.nats_cluster import HOST, NatsCluster, NatsServerMissing
 
 
 @pytest.fixture
@@ -154,7 +154,7 @@ def test_a_missing_nats_server_is_reported(monkeypatch):
 @pytest.mark.processes
 def test_the_servers_die_with_their_parent(nats_installed, tmp_path):
     code = (
-        "import sys; from tools.brokers.cluster import NatsCluster; "
+        "import sys; from tests.support.nats_cluster import NatsCluster; "
         "cluster = NatsCluster(1, sys.argv[1]).start(); print(cluster.ports[0], flush=True); input()"
     )
     command, root = [sys.executable, "-c", code, tmp_path], Path(__file__).parents[2]

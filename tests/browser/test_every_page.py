@@ -1,7 +1,7 @@
 """
 Every page in Chromium: by default, in German, narrow and dark, and on a custom site.
 
-The pages are read from the URL patterns (`tools/scale/pages.py`), so a new page is covered automatically.
+The pages are read from the URL patterns (`tests/support/scale/pages.py`), so a new page is covered automatically.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from django_pgbus import admin as ours
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
 from tests.browser.visiting import each as each
 from tests.browser.visiting import gathered, name_of
-from tools.scale.pages import Page
+from tests.support.scale.pages import Page
 
 pytestmark = [
     pytest.mark.browser,

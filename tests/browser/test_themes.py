@@ -14,7 +14,7 @@ from django.conf import settings
 from django_pgbus.models import DeadLetter
 from tests.browser.checks import keep
 from tests.browser.visiting import each, gathered, name_of  # noqa: F401
-from tools.scale.pages import Page
+from tests.support.scale.pages import Page
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(600)]
 with_database = pytest.mark.django_db(transaction=True, databases="__all__")

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from tests.support.rows import TASK
-from tools.scale.pages import MONITORS, Page, every_page
-from tools.scale.seed import seed
+from tests.support.scale.pages import MONITORS, Page, every_page
+from tests.support.scale.seed import seed
 
 ROWS = 200
 

@@ -14,12 +14,12 @@ from django_pgbus.doctor import schema
 from django_pgbus.embedded import find_binaries
 from django_pgbus.limits.admission_sql import FUNCTIONS
 from django_pgbus.plugins.findings import Grade
+from tests.support.bouncer import in_front_of, is_installed
 from tests.support.constrained import enqueue, one_or_error, slots, unique
 from tests.support.enqueue_functions import EVERY_WAY, enqueue_in_every_way
 from tests.support.mutations import fails_if, without_in_function
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import POOLED, connected, execute
-from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = COMMITTED
 

@@ -1,4 +1,4 @@
-"""Updates are rendered as their view would render them. tests/site/test_routing.py covers django-tenants."""
+"""Updates are rendered as their view would render them. tests/real_site/test_routing.py covers django-tenants."""
 
 from contextlib import aclosing
 from contextvars import ContextVar

@@ -21,7 +21,7 @@ def test_an_update_does_not_inherit_what_an_earlier_one_activated():
 
 
 def test_an_update_runs_in_the_tenant_of_the_view_and_restores_the_current_one(monkeypatch):
-    """The connection imitates the backend of django-tenants. tests/site/test_routing.py uses the real one."""
+    """The connection imitates the backend of django-tenants. tests/real_site/test_routing.py uses the real one."""
     connection = connections["default"]
 
     def set_tenant(tenant, include_public=True):

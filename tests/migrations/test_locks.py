@@ -22,9 +22,9 @@ from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import schema_changes
 from tests.migrations.ours import OURS
+from tests.support.bouncer import Bouncer, is_installed
 from tests.support.ranges import a_stream, empty_registries
 from tests.support.sessions import POOLED, execute, sessions
-from tools.pooler.bouncer import Bouncer, is_installed
 
 pytestmark = pytest.mark.skipif(POOLED, reason="these tests change session settings")
 

@@ -22,8 +22,8 @@ from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.testing import consume_stream
 from django_pgbus.workflows import chain
-from tests.celery import send_tasks
-from tests.celery.app import app
+from tests.contrib.celery import send_tasks
+from tests.contrib.celery.app import app
 from tests.observability import undeclared
 from tests.observability.mcp.asking import ask
 from tests.observability.spans import Spans, told
@@ -41,7 +41,7 @@ FAILING |= {"hears", "follows_as_job", "log_in"}
 def test_undeclared_credentials_are_shown_nowhere(
     settings, admin_client, spans: Spans, caplog, mailoutbox, monkeypatch
 ):
-    settings.PGBUS = {"CELERY_APP": "tests.celery.app", "MCP_PAYLOADS": True}
+    settings.PGBUS = {"CELERY_APP": "tests.contrib.celery.app", "MCP_PAYLOADS": True}
     settings.ADMINS = ["ops@example.com"] if django.VERSION >= (6, 0) else [("Ops", "ops@example.com")]
     if django.VERSION >= (6, 1):
         settings.MAILERS = {"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}}

@@ -11,10 +11,10 @@ from django.db import connection, connections
 
 from django_pgbus import task
 from django_pgbus.postgres import cancelling
+from tests.support.bouncer import in_front_of, is_installed
 from tests.support.running import run_burst
 from tests.support.sessions import POOLED
 from tests.support.waiting import TIMEOUT_SECONDS
-from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, databases=["default", "other"]),

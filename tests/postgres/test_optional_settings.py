@@ -19,8 +19,8 @@ from django_pgbus.embedded import EmbeddedPostgres, EmbeddedPostgresError, find_
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, STATEMENT_TIMEOUT, close, own_connection
 from tests.settings import temporary_server_directory
+from tests.support.bouncer import in_front_of, is_installed
 from tests.support.waiting import until
-from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the tests need Linux's socket options")
 

@@ -12,8 +12,8 @@ from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.brokers.transports import reset_transports
 from tests.brokers import inbox_tasks
 from tests.processes.support.harness import count, suspend, until
+from tests.support.nats_cluster import NatsCluster, NatsServerMissing
 from tests.support.ranges import empty_registries
-from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
 pytestmark = [pytest.mark.release, pytest.mark.processes, pytest.mark.timeout(600)]
 

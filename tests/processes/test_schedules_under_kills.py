@@ -13,7 +13,7 @@ from django.db import transaction
 from django_pgbus import pause_schedule, schedule
 from tests.processes.support import tasks
 from tests.processes.support.harness import execute, is_drained, until, value
-from tools.chaos import slots
+from tests.support import slots
 
 pytestmark = [pytest.mark.processes, pytest.mark.release]
 

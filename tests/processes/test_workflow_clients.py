@@ -11,7 +11,7 @@ from django_pgbus import workflows
 from django_pgbus.workflows.patience import UNFINISHED_STEP
 from tests.processes.support import client_tasks
 from tests.processes.support.harness import execute, finished, until
-from tools.brokers.cluster import NatsCluster, NatsServerMissing
+from tests.support.nats_cluster import NatsCluster, NatsServerMissing
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

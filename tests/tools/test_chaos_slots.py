@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tools.chaos.slots import History, Job, Skip, check
+from tests.support.slots import History, Job, Skip, check
 
 pytestmark = pytest.mark.release
 

@@ -149,7 +149,7 @@ def run(scenario: type[Chaos], plan: Plan, logs: Path | None = None) -> Found:
     """Run a plan on a new PostgreSQL server."""
     from tests.processes.support.harness import started
     from tests.processes.support.server import SETTINGS, own_server
-    from tools.brokers.cluster import free_ports
+    from tests.support.nats_cluster import free_ports
     from tools.chaos.proxy import HOST
 
     (port,) = free_ports(1)

@@ -9,7 +9,8 @@ from typing import Any, Final
 
 from django_pgbus import pause_schedule, schedule
 from tests.processes.support.harness import execute
-from tools.chaos import slots, tasks
+from tests.support import slots
+from tools.chaos import tasks
 from tools.chaos.recording import patiently
 
 APP: Final = "tools.chaos.scheduled"

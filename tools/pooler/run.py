@@ -35,6 +35,7 @@ FOLDERS = (
     "schedules/races",
     "workflows/races",
     "worker",
+    "isolation",
     "doctor",
     "postgres",
     "reporting",
@@ -53,6 +54,7 @@ REAL = (
 )
 MAIN_TESTS = [
     *(f"tests/{folder}" for folder in FOLDERS),
+    *(f"tests/execution/test_{name}.py" for name in ("descriptors", "programs", "shortages", "stop_signal")),
     *(f"tests/processes/test_{name}.py" for name in (*REAL, "suspended", "timeouts")),
     "tools/pooler/through.py",
 ]
@@ -80,7 +82,7 @@ def main() -> int:
     os.environ["PGBUS_EMBEDDED"] = "0"  # the settings start no server: this does
     from django_pgbus.embedded import EmbeddedPostgres
     from tests.settings import SERVER, temporary_server_directory
-    from tools.pooler.bouncer import in_front_of, is_installed
+    from tests.support.bouncer import in_front_of, is_installed
 
     if not is_installed():
         print("There is no PgBouncer here: apt-get install pgbouncer.", file=sys.stderr)

@@ -95,7 +95,7 @@ def database(url: str, rows: int, *, keep: bool, again: bool) -> Iterator[None]:
     from django.core.management import call_command
     from django.db import connection
 
-    from tools.scale.seed import seed
+    from tests.support.scale.seed import seed
 
     name = f"pgbus_scale_{rows}"
     if not again:
@@ -137,7 +137,7 @@ def _at(url: str, name: str) -> str:
 
 def measured(rows: int, *, quiet: bool, only: str) -> dict[str, Any]:
     """Return the visits by page."""
-    from tools.scale.measure import visit_all
+    from tests.support.scale.measure import visit_all
     from tools.scale.tools import visit_tools
 
     found = {}

@@ -14,8 +14,8 @@ from statistics import median
 from typing import Any
 
 from django_pgbus.models import Delayed
-from tools.scale.measure import TIMES, Visit
-from tools.scale.pages import Examples, NoExample
+from tests.support.scale.measure import TIMES, Visit
+from tests.support.scale.pages import Examples, NoExample
 
 
 def questions(rows: Examples) -> dict[str, dict[str, dict[str, Any]]]:

@@ -14,12 +14,12 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import loop
 from tests.streams.producing import append, cursor, followed
 from tests.streams.races.keyed import _only_these, broken, seen, takes  # noqa: F401
+from tests.support.bouncer import in_front_of, is_installed
 from tests.support.queueing import COMMITTED
 from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import POOLED, execute, sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import until
-from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

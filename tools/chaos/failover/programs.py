@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from django_pgbus.embedded.binaries import ServerUser
-from tools.pooler import bouncer
+from tests.support import bouncer
 
 PATRONI_VERSION: Final = "4.1.5"
 REQUIREMENTS: Final = (f"patroni[etcd3]=={PATRONI_VERSION}", "psycopg[binary]>=3.2")

@@ -19,6 +19,7 @@ import django
 from django.core.management import call_command
 from django.db import connection
 
+from tests.support.bouncer import Bouncer, in_front_of
 from tools.chaos.failover.checks import OLD_TIMELINE, STEADY_KINDS, Records
 from tools.chaos.failover.cluster import (
     HOST,
@@ -31,7 +32,6 @@ from tools.chaos.failover.cluster import (
     wait_for,
 )
 from tools.chaos.failover.programs import Programs
-from tools.pooler.bouncer import Bouncer, in_front_of
 
 if TYPE_CHECKING:
     from tools.chaos.failover.workload import Workload

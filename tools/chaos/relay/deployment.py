@@ -19,7 +19,7 @@ from django_pgbus.brokers.remote import STREAM as OUTBOX
 from django_pgbus.brokers.transports import BrokerUnavailable, get_transport, reset_transports
 from tests.processes.support.harness import RunWorker, signal_if_there, started, until
 from tests.processes.support.server import SETTINGS, Server, own_server
-from tools.brokers.cluster import NatsCluster
+from tests.support.nats_cluster import NatsCluster
 from tools.chaos.relay.databases import Database
 from tools.chaos.relay.tasks import TASKS
 from tools.chaos.run import SERVER

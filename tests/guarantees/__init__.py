@@ -1,0 +1,1 @@
+"""Tables of promises about how runs end, checked for every kind of work and pool."""

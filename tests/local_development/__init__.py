@@ -1,0 +1,1 @@
+"""What developers use on their own machines: reloading, `runserver`, shells, SQLite and Windows."""

@@ -1,0 +1,1 @@
+"""Fill a database, list every admin page, and measure what each one costs."""

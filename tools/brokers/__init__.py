@@ -1,1 +1,0 @@
-"""Message brokers for tests, chaos runs and benchmarks."""
