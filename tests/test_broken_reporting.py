@@ -21,7 +21,7 @@ from tests.events.examples import tells_secrets  # noqa: F401
 from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_declared_groups, run_consumer_groups  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), *COMMITTED_WITH_AUTH]
 
 SECRET = uuid.uuid4().hex  # A mail quotes source lines, so the secret must not be in one.
 OURS, DJANGOS, DISPATCH = logging.getLogger("django_pgbus"), task_signals.logger, logging.getLogger("django.dispatch")

@@ -31,12 +31,11 @@ from django_pgbus import (
 from django_pgbus.models import Archived, BlockedExecution, Cursor, Message, ProcessedEvent, Slot
 from django_pgbus.testing import consume_stream, declare_subscriptions, deliver_published, run_enqueued
 from tests.support import locks_page
-from tests.support.queueing import long_server_uptime  # noqa: F401  (Leases do not expire just after PostgreSQL starts.)
 from tests.support.scenes import let_pass, run_maintenance, run_worker, runs, while_running, work
 from tests.support.sessions import sessions
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.django_db(transaction=True)]
 
 LEASE = timedelta(hours=1)  # It is so long that only `let_pass()` can make a lease expire.
 YEAR = timedelta(days=365)

@@ -55,6 +55,7 @@ from tests.support.markup import EVIL, harmless, listed_ids, outcomes
 from tests.support.queueing import complete
 from tests.support.scale.measure import visit
 from tests.support.scale.pages import Page
+from tests.support.texts import replaced
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_subscription_changelist"
@@ -74,6 +75,7 @@ def nothing_declared() -> None:
 @pytest.fixture(autouse=True)
 def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the server seem to have been up for long: right after its start no claim counts as silent."""
+    assert UP_SINCE in stats_sql.CLAIMS.sql
     for name, statement in list(vars(stats_sql).items()):
         if isinstance(statement, Statement) and UP_SINCE in statement.sql:
             longer = statement.sql.replace(UP_SINCE, "(statement_timestamp() - interval '1 day')")
@@ -428,7 +430,7 @@ def test_no_claim_is_unresponsive_for_one_lease_after_a_server_restart(
 ) -> None:
     monkeypatch.undo()
     for name in ("COUNTERS", "CLAIMS"):
-        now = getattr(stats_sql, name).sql.replace(UP_SINCE, "statement_timestamp()")
+        now = replaced(getattr(stats_sql, name).sql, UP_SINCE, "statement_timestamp()")
         monkeypatch.setattr(stats_sql, name, Statement(sql=now))
     ProcessedEventFactory(holder=DelayedFactory(**rows.event()), leased_until=rows.now() - timedelta(seconds=20))
     assert stats.counters().silent == Count(0)

@@ -39,10 +39,14 @@ from tests.support.locks_page import (
     unique_rows,
 )
 from tests.support.markup import listed_ids
-from tests.support.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
+from tests.support.queueing import complete, expire_leases, snooze, state
 from tests.support.sessions import sessions
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
+pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
+    pytest.mark.django_db(transaction=True),
+    pytest.mark.usefixtures("stats_long_up"),
+]
 ODD = ["a/b?c#d&e=f", "x\ny\r\nz", "'\"<b>", " %2F ", "Ümläut 💿", "k" * 300]
 
 

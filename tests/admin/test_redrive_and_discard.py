@@ -42,7 +42,6 @@ from tests.support.markup import outcomes
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import claim_one, dead_letter
 from tests.workflows import families
-from tests.workflows.families import script  # noqa: F401
 
 pytestmark = [pytest.mark.django_db]
 

@@ -17,7 +17,6 @@ from tests.support.factories import ConsumerGroupFactory
 from tests.support.locks_page import confirm, logged, open_confirmation
 from tests.support.markup import EVIL, harmless
 from tests.support.stream_rows import GONE_CONSUMER, a_stream, a_timed_stream, age, append, on_log
-from tests.support.unimported import unimported_streams  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 SECRET = "tok_live_31337"
@@ -122,7 +121,7 @@ def test_the_keys_of_all_groups_are_masked_before_the_payload_is_cut(admin_clien
     assert "the-end" in page
 
 
-def test_the_keys_of_a_group_that_is_neither_stored_nor_imported_are_masked(admin_client, unimported_streams):  # noqa: F811
+def test_the_keys_of_a_group_that_is_neither_stored_nor_imported_are_masked(admin_client, unimported_streams):
     stream = a_stream()
     append(stream, {"card": SECRET, "sku": "LP-17"})
     unimported_streams.write_text(

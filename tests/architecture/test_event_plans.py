@@ -19,10 +19,10 @@ from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.values import texts
 from tests.support.plans import explained, explained_prepared
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 TABLES = (
     "pgbus_subscriptions",

@@ -12,10 +12,11 @@ from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
 from tests.settings import server_is_shared
 from tests.support.privileges import skip_unless_superuser
-from tests.support.queueing import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
+from tests.support.queueing import COMMITTED, LEASE, claim, holding, put
 from tests.support.sessions import execute, sessions
 
 pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
     COMMITTED,
     pytest.mark.skipif(server_is_shared(), reason="snapshots of the other test process keep old versions on the pages"),
 ]

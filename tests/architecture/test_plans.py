@@ -12,10 +12,10 @@ import pytest
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from tests.support.mutations import resolve_statement
 from tests.support.plans import explained_prepared
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 LEVELS = "ARRAY['default', 'mail'], ARRAY[0, 5]::smallint[], ARRAY[false, false]"
 ARGUMENTS = {

@@ -1,1 +1,6 @@
-from tests.support.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def _long_server_uptime(long_server_uptime):
+    """Apply the fixture to every test in this folder."""

@@ -7,8 +7,11 @@ import uuid
 import pytest
 
 from django_pgbus.brokers.transports import reset_transports
+from tests.processes.conftest import runworker
 from tests.support.nats_cluster import NatsCluster, NatsServerMissing, find_server
 from tests.support.transports import MEMORY_TRANSPORT
+
+__all__ = ["runworker"]
 
 
 @pytest.fixture(autouse=True)

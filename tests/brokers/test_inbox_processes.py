@@ -11,7 +11,6 @@ from django_pgbus.brokers.transports import Outgoing, get_transport
 from django_pgbus.models import Archived, DeadLetter, InboxState, Message
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
-from tests.processes.conftest import runworker  # noqa: F401
 from tests.processes.support.harness import execute, until
 
 pytestmark = pytest.mark.processes
@@ -29,7 +28,7 @@ def is_all_acknowledged():
     return status.pending == status.unacknowledged == 0
 
 
-def test_an_inbox_killed_before_or_after_its_commit_stores_one_job_each(runworker, nats_broker, settings, tmp_path):  # noqa: F811
+def test_an_inbox_killed_before_or_after_its_commit_stores_one_job_each(runworker, nats_broker, settings, tmp_path):
     settings.PGBUS = inbox_settings({**nats_broker, "ACK_WAIT": 0.5}, TASKS=[NOTE])
     runworker("--queues", "other", pgbus=settings.PGBUS)
     sent = []
@@ -43,7 +42,7 @@ def test_an_inbox_killed_before_or_after_its_commit_stores_one_job_each(runworke
     assert not DeadLetter.objects.exists()
 
 
-def test_burst_empties_the_inbox_and_runs_its_jobs(runworker, nats_broker, settings):  # noqa: F811
+def test_burst_empties_the_inbox_and_runs_its_jobs(runworker, nats_broker, settings):
     settings.PGBUS = inbox_settings(nats_broker)
     send({str(number): job(tasks.ship, number) for number in range(50)})
     assert runworker("--burst", pgbus=settings.PGBUS).wait() == 0
@@ -52,7 +51,7 @@ def test_burst_empties_the_inbox_and_runs_its_jobs(runworker, nats_broker, setti
 
 
 @pytest.mark.release
-def test_a_worker_runs_its_jobs_and_exits_while_the_broker_is_silent(runworker):  # noqa: F811
+def test_a_worker_runs_its_jobs_and_exits_while_the_broker_is_silent(runworker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         broker = {"SERVERS": [f"nats://127.0.0.1:{silent.getsockname()[1]}"], "TIMEOUT": 0.2}
         tasks.ship.enqueue()

@@ -27,8 +27,11 @@ from tests.browser.measured import a_week_of_runs
 from tests.browser.published import Published, published_events
 from tests.browser.shop import Shop, a_busy_shop
 from tests.browser.streamed import Streamed, some_streams
+from tests.streams.logs import declared
 from tests.support.factories import WorkerFactory
 from tests.support.sessions import sessions
+
+__all__ = ["declared"]
 
 HERE = Path(__file__).parent
 POLICY = "default-src 'self'"

@@ -8,7 +8,6 @@ import pytest
 
 from tests.live.servers import Nginx, Producer, WebServer, a_stream, needs_nginx, path_of
 from tests.live.sse import numbers
-from tests.streams.logs import declared  # noqa: F401
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared"), needs_nginx]
 

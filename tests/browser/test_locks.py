@@ -15,10 +15,11 @@ from tests.browser.checks import keep, reach
 from tests.browser.locked import ODD, LockedShop, held_key
 from tests.browser.states import locks
 from tests.support.constrained import enqueue, one, run
-from tests.support.queueing import long_server_uptime, state  # noqa: F401
+from tests.support.queueing import state
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
     pytest.mark.browser,
     pytest.mark.django_db(transaction=True, databases="__all__"),
     pytest.mark.usefixtures("stats_long_up"),

@@ -13,11 +13,11 @@ import pytest
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, layout_faults, scrolling_tables
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.sessions import execute
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
     pytest.mark.browser,
     pytest.mark.timeout(600),
     pytest.mark.django_db(transaction=True, databases="__all__"),

@@ -24,8 +24,9 @@ from tests.support.factories import (
     SemaphoreFactory,
     SlotFactory,
 )
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 from tests.support.sessions import sessions
+from tests.support.texts import replaced
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("stats_long_up")]
 
@@ -134,7 +135,7 @@ def test_no_holder_is_unresponsive_right_after_a_server_start(monkeypatch: pytes
     from django_pgbus.postgres import Statement
 
     for name in ("KEYS", "HOLDERS"):
-        text = getattr(concurrency_stats_sql, name).sql.replace("interval '1 day'", "interval '1 s'")
+        text = replaced(getattr(concurrency_stats_sql, name).sql, "interval '1 day'", "interval '1 s'")
         monkeypatch.setattr(concurrency_stats_sql, name, Statement(sql=text))
     running = RunningMessageFactory(leased_until=ago(minutes=3))
     SlotFactory(message_id=running.pk, leased_until=ago(minutes=1))

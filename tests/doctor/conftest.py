@@ -7,6 +7,10 @@ from collections.abc import Callable
 import pytest
 from django.db import connection
 
+from tests.support.consumer_groups import _only_declared_groups
+
+__all__ = ["_only_declared_groups"]
+
 
 @pytest.fixture
 def session_options(monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:

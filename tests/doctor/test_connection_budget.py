@@ -10,11 +10,10 @@ from django_pgbus.doctor import connection_limits, server_sql
 from django_pgbus.models import Worker
 from django_pgbus.plugins.findings import Grade
 from tests.schedules.rows import no_schedules_in_code
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.factories import IdleWorkerFactory
 from tests.support.ranges import nothing
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), pytest.mark.django_db]
 
 
 @pytest.fixture(autouse=True)

@@ -26,13 +26,13 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message, Processe
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import masked_by_key
 from tests.events import examples
-from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of, run, run_all, seen, take  # noqa: F401
-from tests.support.queueing import long_server_uptime, make_due  # noqa: F401
+from tests.events.examples import Notes, ends, note, path_of, run, run_all, seen, take  # noqa: F401
+from tests.support.queueing import make_due
 from tests.support.running import run_burst
 from tests.support.sessions import execute
 from tests.support.signals import record_signal
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.django_db]
 
 
 @pytest.fixture(autouse=True)
@@ -321,7 +321,7 @@ def test_a_second_subscribe_on_one_handler_is_refused():
 
 
 @pytest.fixture
-def subscribed(nobody_subscribed):  # noqa: F811
+def subscribed(nobody_subscribed):
     examples.declare()
 
 

@@ -44,7 +44,7 @@ from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.tasks.redriving import redrive
 from django_pgbus.testing import deliver_published, enqueued, published, run_enqueued
-from tests.events.examples import nobody_subscribed, run_all, seen, take  # noqa: F401
+from tests.events.examples import run_all, seen, take
 from tests.support.queueing import claim
 from tests.support.running import run_burst
 from tests.support.statements import LockGuard
@@ -166,7 +166,7 @@ SYNC = ["limited.above", "limited.below", "limited.wrapped", "limited.class"]
 
 
 @pytest.fixture(autouse=True)
-def _declared(nobody_subscribed):  # noqa: F811
+def _declared(nobody_subscribed):
     ERRORS.clear()
     KEY_THREADS.clear()
     subscriptions.declare(handler for path, handler in handlers.items() if path.startswith(f"{__name__}."))

@@ -25,12 +25,16 @@ from django_pgbus.models import Delayed, EventCount, Message
 from django_pgbus.models import Level as LevelRow
 from django_pgbus.queues import wake
 from tests.events import examples
-from tests.events.examples import a_handler, many_handlers, nobody_subscribed, run_all, seen, take  # noqa: F401
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.events.examples import a_handler, many_handlers, run_all, seen, take
+from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
+pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
+    pytest.mark.django_db,
+    pytest.mark.usefixtures("nobody_subscribed"),
+]
 
 
 def payload(row):

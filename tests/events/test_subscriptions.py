@@ -20,14 +20,18 @@ from django_pgbus.models import Message, Subscription
 from django_pgbus.tasks.lookup import autodiscover
 from tests import jobs
 from tests.events import examples, sample_handlers
-from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401
+from tests.events.examples import a_handler, many_handlers, path_of
 from tests.support.factories import SubscriptionFactory
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst
 from tests.support.sessions import sessions
 from tests.support.signals import record_signal
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
+pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
+    pytest.mark.django_db,
+    pytest.mark.usefixtures("nobody_subscribed"),
+]
 
 
 def table():

@@ -17,7 +17,7 @@ from django_pgbus.events.publishing import publish_many
 from django_pgbus.events.topics import check_topic, compiled, lookups, matches
 from django_pgbus.exceptions import InvalidTopic
 from django_pgbus.models import Message
-from tests.events.examples import a_handler, nobody_subscribed  # noqa: F401
+from tests.events.examples import a_handler
 
 LITERALS = ["a", "b", "ab", "A", "-", "_", "0"]  # few, so that they meet
 words = st.sampled_from([*LITERALS[:2] * 3, *LITERALS])

@@ -13,7 +13,6 @@ from django_pgbus.events import log, processed_events, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from django_pgbus.tasks import lookup
-from tests.events.examples import nobody_subscribed  # noqa: F401
 from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
@@ -23,7 +22,7 @@ def record(event): ...
 
 
 @pytest.fixture
-def warned(nobody_subscribed, caplog):  # noqa: F811
+def warned(nobody_subscribed, caplog):
     """Subscribe a handler, and yield a function that returns the logged warnings."""
     processed_events.completed.clear()
     with mock.patch.dict(handlers, clear=True):

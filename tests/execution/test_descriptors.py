@@ -21,12 +21,14 @@ from django_pgbus.worker.pools import throttle as throttling
 from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED
 from django_pgbus.workflows import step
 from tests import jobs
-from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups, failed  # noqa: F401
+from tests.support.consumer_groups import ALL_STREAMS, failed
 from tests.support.queueing import COMMITTED, state
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.usefixtures("_only_declared_groups")
 
 
 @pytest.fixture(autouse=True)

@@ -13,9 +13,9 @@ import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
 from tests.processes.support.harness import ROOT, alive
-from tests.worker.supervising import Recorder, _light_children, running, until  # noqa: F401
+from tests.worker.supervising import Recorder, running, until
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.usefixtures("_light_children"), pytest.mark.processes]
 
 # A supervisor in the foreground of a terminal, which inherits orphans as the first process of a container does.
 SUPERVISOR = """

@@ -25,7 +25,7 @@ from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle
 from django_pgbus.workflows import step
-from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups, failed  # noqa: F401
+from tests.support.consumer_groups import ALL_STREAMS, failed
 from tests.support.queueing import COMMITTED, state
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
@@ -41,11 +41,14 @@ from tests.support.shortages import (
     shortage,
     work,
 )
-from tests.support.shortages import _short_waits as _short_waits
 from tests.support.shortages import role as role
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role")]
+pytestmark = [
+    pytest.mark.usefixtures("_only_declared_groups", "_short_waits"),
+    COMMITTED,
+    pytest.mark.needs_session("the tests limit the sessions of a role"),
+]
 
 DISK_FULL = "DO $$ BEGIN RAISE SQLSTATE '53100'; END $$"
 WRITE = "DELETE FROM pgbus_election WHERE false"

@@ -30,7 +30,6 @@ from django_pgbus.testing.events import assert_not_published, assert_published, 
 from tests.support.running import run_burst
 from tests.support.sessions import execute
 from tests.tasks.examples import echo
-from tests.tasks.writers import writer  # noqa: F401
 
 BERLIN = ZoneInfo("Europe/Berlin")
 ID = UUID("0192f0c1-7a3e-7b11-8c55-3d9a6f1e2b44")

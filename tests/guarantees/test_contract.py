@@ -19,7 +19,6 @@ from tests.guarantees.pairs import covering_every_pair
 from tests.guarantees.project import journal
 from tests.guarantees.promises import broken_promises
 from tests.guarantees.table import ENDINGS, KINDS, POOLS, row_for, why_not
-from tests.processes.conftest import runworker  # noqa: F401
 from tests.processes.support.harness import until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 
@@ -81,7 +80,7 @@ def run_cell(cell, job):
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize(("cells", "disabled"), list(groups()))
 @pytest.mark.full_start
-def test_every_promise_holds(cells, disabled, runworker, settings, tmp_path):  # noqa: F811
+def test_every_promise_holds(cells, disabled, runworker, settings, tmp_path):
     settings.PGBUS = PGBUS
     (tmp_path / journal.FILE).touch()
     worker = runworker(

@@ -27,7 +27,6 @@ from tests.support.queueing import (
     fail,
     insert,
     insert_many,
-    long_server_uptime,  # noqa: F401
     make_due,
     new_job,
     put,
@@ -38,7 +37,7 @@ from tests.support.queueing import (
 )
 from tests.support.sessions import execute
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 CARRIED = ("queue", "priority", "task", "backend", "payload", "enqueued_at")
 

@@ -1,7 +1,6 @@
 import pytest
 
 from django_pgbus import signals
-from tests.support.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)
 
 
 @pytest.fixture
@@ -15,3 +14,8 @@ def expiries():
     signals.job_expired.connect(receive)
     yield ids
     signals.job_expired.disconnect(receive)
+
+
+@pytest.fixture(autouse=True)
+def _long_server_uptime(long_server_uptime):
+    """Apply the fixture to every test in this folder."""

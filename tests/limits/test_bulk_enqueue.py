@@ -19,7 +19,7 @@ from django_pgbus import (
 )
 from django_pgbus.models import Message
 from tests.support.constrained import keys, parked, slots
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

@@ -14,7 +14,7 @@ from django_pgbus.limits.rate.sql import LOCK_EXPIRED
 from tests.jobs import noop
 from tests.limits import newest
 from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
-from tests.support.queueing import COMMITTED, claim, complete, fail, long_server_uptime, state  # noqa: F401
+from tests.support.queueing import COMMITTED, claim, complete, fail, state
 from tests.support.sessions import execute
 
 pytestmark = COMMITTED

@@ -13,7 +13,7 @@ from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.jobs import operations
 from django_pgbus.models import Message, Slot
 from tests.support.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
-from tests.support.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
+from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker
 from tests.support.waiting import until
 

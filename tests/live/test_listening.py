@@ -11,7 +11,7 @@ from django.test import AsyncRequestFactory
 
 from django_pgbus import live
 from django_pgbus.live import hub, jobs, listening, responses
-from tests.streams.logs import declared, made  # noqa: F401
+from tests.streams.logs import made
 from tests.support.waiting import TIMEOUT_SECONDS
 
 

@@ -9,7 +9,6 @@ import pytest
 from tests.live.servers import Nginx, Producer, WebServer, a_stream, needs_nginx, path_of, visitor  # noqa: F401
 from tests.live.sse import numbers
 from tests.processes.support.harness import until
-from tests.streams.logs import declared  # noqa: F401
 
 # ruff: noqa: F811
 pytestmark = [

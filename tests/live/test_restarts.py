@@ -12,7 +12,6 @@ import pytest
 from tests.live.servers import GUNICORN_ASGI, WebServer, a_stream, own_postgres, path_of, restart, visitor  # noqa: F401
 from tests.live.sse import Response
 from tests.processes.support.harness import until_equal
-from tests.streams.logs import declared  # noqa: F401
 
 # ruff: noqa: F811
 pytestmark = [

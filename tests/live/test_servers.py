@@ -15,7 +15,7 @@ from tests.live.servers import Producer, WebServer, a_stream, path_of, visitor  
 from tests.live.sse import numbers
 from tests.processes.support import harness
 from tests.processes.support.harness import TIMEOUT_SECONDS, until
-from tests.streams.logs import age, declared  # noqa: F401
+from tests.streams.logs import age
 from tests.support.bouncer import in_front_of, is_installed
 from tests.support.running import a_worker
 from tests.support.sessions import POOLED, sessions

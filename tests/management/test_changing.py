@@ -16,7 +16,7 @@ from django_pgbus.workflows import stats as workflow_stats
 from tests import jobs
 from tests.support import constrained, queueing
 from tests.support.terminal import Keyboard, Screen, dead, document, listed, pgbus
-from tests.workflows.families import echo, script, start  # noqa: F401
+from tests.workflows.families import echo, start
 
 pytestmark = [pytest.mark.django_db]
 

@@ -24,7 +24,7 @@ from django_pgbus.reporting import health
 from django_pgbus.schedules.history import MAX_RUNS
 from django_pgbus.testing import run_enqueued
 from tests.insights.rows import a_row
-from tests.schedules.support import HOURLY, at, clock, fire, plain  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire, plain
 from tests.support import queueing, rows, stream_rows
 from tests.support.factories import (
     BlockedExecutionFactory,

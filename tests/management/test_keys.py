@@ -16,7 +16,6 @@ from django_pgbus.models import DeadLetter, LimitOverride
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting import scan
 from django_pgbus.tasks.masking import MASK
-from tests.admin.conftest import long_up  # noqa: F401
 from tests.admin.key_tasks import TOKEN, call, secretive
 from tests.support import rows
 from tests.support.constrained import enqueue, keys, one, parked, run, slots, unique

@@ -16,6 +16,8 @@ from django_pgbus.observability.sql import READ_ONLY_SESSION
 from tests.admin.conftest import login as login
 from tests.observability.reading import TOKEN
 
+__all__ = ["login"]
+
 
 @pytest.fixture
 def monitor(settings: Any) -> Client:

@@ -1,4 +1,4 @@
-"""A connection outside the project's pool logs in as the pool does. tests/real_site/test_routing.py shows it with a worker."""
+"""A connection outside the project's pool logs in as the pool does. tests/real_site shows it with a worker."""
 
 from __future__ import annotations
 

@@ -10,10 +10,13 @@ from django_pgbus import Stream
 from django_pgbus.execution import descriptors
 from tests.processes.support.harness import archived, execute, finished, row, until
 from tests.processes.support.leaking.handlers import connects, hoards, leaks, peaks
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.leaking", "tests.processes.support.failing_threads"]}
 

@@ -9,10 +9,13 @@ import pytest
 from django_pgbus import Stream
 from tests.processes.support import pool_tasks, tasks
 from tests.processes.support.harness import archived, dead, execute, finished, is_dead, row, runs, until
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 APPS = {
     "INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.followers", "tests.processes.support.failing_threads"]

@@ -5,11 +5,14 @@ import pytest
 from django_pgbus import Stream, publish
 from tests.processes.support.busy import tasks
 from tests.processes.support.harness import alive, archived, dead, execute, finished, is_dead, runs, until, value
-from tests.processes.support.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.processes.support.tasks import record
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 BUSY = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.busy"]}
 LEASE = 4

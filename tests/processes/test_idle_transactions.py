@@ -20,10 +20,13 @@ from tests.processes.support.harness import (
     value,
 )
 from tests.processes.support.stalling import tasks
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.stalling"]}
 PGBUS = {"VISIBILITY_TIMEOUT": tasks.LEASE, "POLL_INTERVAL": 0.2}

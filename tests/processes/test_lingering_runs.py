@@ -9,10 +9,13 @@ from tests.processes.support import tasks as plain
 from tests.processes.support.harness import alive, archived, count, execute, is_archived, is_dead, runs, until, value
 from tests.processes.support.overdue import tasks as overdue
 from tests.processes.support.returning import tasks
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 RETURNING = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.returning"]}
 OVERDUE = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.overdue"]}

@@ -11,11 +11,15 @@ from django.db import transaction
 
 from django_pgbus.limits.sweeps import PromotionSweep
 from tests.support.constrained import enqueue, one, run, slots
-from tests.support.queueing import complete, long_server_uptime, state  # noqa: F401
+from tests.support.queueing import complete, state
 from tests.support.sessions import execute
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.processes, pytest.mark.usefixtures("long_server_uptime")]
+pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
+    pytest.mark.processes,
+    pytest.mark.usefixtures("long_server_uptime"),
+]
 
 # With these settings, only a commit or the WAL writer writes the WAL.
 QUIET = {"autovacuum": "off", "bgwriter_lru_maxpages": "0", "wal_writer_delay": "10s"}

@@ -4,7 +4,7 @@ import pytest
 
 from django_pgbus.models import Cursor
 from tests.settings import WORKER_APPS
-from tests.streams.logs import declared, made  # noqa: F401
+from tests.streams.logs import made
 
 pytestmark = [
     pytest.mark.processes,

@@ -8,10 +8,9 @@ import pytest
 
 from django_pgbus import Stream
 from tests.processes.support.harness import count, execute, terminate, until, value
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.usefixtures("_nothing_is_remembered"), pytest.mark.processes]
 
 GROUPS = ["plain", "keyed", "async", "transactional", "backlog", "retries"]
 POSITIONS = list(range(1, 13))

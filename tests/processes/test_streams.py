@@ -11,10 +11,9 @@ import pytest
 from django_pgbus import Stream
 from django_pgbus.streams import groups
 from tests.processes.support.harness import alive, database_time, execute, runs, suspend, until, value, when
-from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.usefixtures("_nothing_is_remembered"), pytest.mark.processes]
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
 
 FOLLOWERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.followers"]}

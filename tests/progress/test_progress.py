@@ -26,13 +26,14 @@ from tests.support.queueing import (
     expire_leases,
     fail,
     holding,
-    long_server_uptime,  # noqa: F401
     put,
     requeue_expired,
 )
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
+
+pytestmark = pytest.mark.usefixtures("long_server_uptime")
 
 may_finish = threading.Event()
 

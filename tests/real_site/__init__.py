@@ -11,8 +11,9 @@ the process pool, where some also crash their child.
     harness.py             runs the site on a new database and returns what happened
 
 Run it with `PGBUS_SITE=1 python3 dev.py test -n 0 -m processes tests/real_site`. The variable installs the dependency group
-`site`. Without that group the tests skip, unless the variable is set. `python3 dev.py test --all tests/real_site` also runs each
-neighbour alone. To test another copy of the package, set PGBUS_SITE_PACKAGE to the folder that contains its `django_pgbus`.
+`site`. Without that group the tests skip, unless the variable is set. `python3 dev.py test --all tests/real_site` also runs
+each neighbour alone. To test another copy of the package, set PGBUS_SITE_PACKAGE to the folder that contains its
+`django_pgbus`.
 
 To add a feature, write its tasks in `project/shop/tasks.py`, and let them call `record()`. Decorate a function that
 enqueues them with `@feature`; a view calls it. List what it must record, and which failures Sentry must get, in

@@ -22,8 +22,8 @@ from django_pgbus.reporting.task_names import stored_names
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.events.examples import a_handler, seen
-from tests.releases.deployed import deployed  # noqa: F401
 from tests.support import stored
+from tests.support.texts import replaced
 
 # `OPTION` marks the place for the option that keeps the old name.
 HANDLER = "@subscribe('a', idempotent=True, OPTION)\ndef {}(event): seen.append(event.topic)\n"
@@ -75,7 +75,7 @@ each_rename = pytest.mark.parametrize("rename", RENAMES.values(), ids=RENAMES)
 
 
 @pytest.fixture
-def app(deployed):  # noqa: F811
+def app(deployed):
     seen.clear()
     return deployed
 
@@ -213,12 +213,12 @@ def test_a_first_deploy_and_an_addition_are_not_refused(app, rename):
     ("before", "after"),
     [
         pytest.param(HANDLER.format("audit"), HANDLER.format("log") + "audit = log", id="handler with an alias"),
-        pytest.param(HANDLER.format("audit"), HANDLER.format("audit").replace("OPTION", "name='n'"), id="name added"),
+        pytest.param(HANDLER.format("audit"), replaced(HANDLER.format("audit"), "OPTION", "name='n'"), id="name added"),
         pytest.param(schedule(), schedule("send") + "report = send", id="task with an alias"),
-        pytest.param(HANDLER.format("audit"), HANDLER.format("log").replace("'a'", "'b'"), id="other topic"),
-        pytest.param(GROUP.format("a"), GROUP.format("b").replace("send", "index"), id="other handler"),
-        pytest.param(GROUP.format("a"), GROUP.format("b").replace("ledger", "sales"), id="other stream"),
-        pytest.param(GROUP.format("a"), GROUP.format("a").replace("send", "index"), id="same group"),
+        pytest.param(HANDLER.format("audit"), replaced(HANDLER.format("log"), "'a'", "'b'"), id="other topic"),
+        pytest.param(GROUP.format("a"), replaced(GROUP.format("b"), "send", "index"), id="other handler"),
+        pytest.param(GROUP.format("a"), replaced(GROUP.format("b"), "ledger", "sales"), id="other stream"),
+        pytest.param(GROUP.format("a"), replaced(GROUP.format("a"), "send", "index"), id="same group"),
         pytest.param(schedule(), schedule("send", every=30), id="other task and timing"),
     ],
 )

@@ -17,7 +17,7 @@ from django_pgbus.models import Release, Schedule
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import lookup
-from tests.schedules.support import empty_registry, other, plain  # noqa: F401
+from tests.schedules.support import other, plain
 from tests.support import stored
 from tests.support.privileges import skip_unless_superuser
 from tests.support.sessions import execute

@@ -9,7 +9,6 @@ import pytest
 from django_pgbus.models import Release, StreamLog
 from django_pgbus.releases import known
 from django_pgbus.streams import sweeps
-from tests.releases.deployed import deployed  # noqa: F401
 from tests.support import stored
 
 MINUTE = timedelta(minutes=1)
@@ -18,7 +17,7 @@ WITHOUT = "Stream('ledger')"
 
 
 @pytest.fixture
-def app(deployed):  # noqa: F811
+def app(deployed):
     return deployed
 
 

@@ -27,7 +27,6 @@ from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.registry import task_modules
 from django_pgbus.testing import enqueued
-from tests.schedules.support import empty_registry  # noqa: F401
 from tests.support import stored
 from tests.support.sessions import execute
 

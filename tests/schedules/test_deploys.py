@@ -28,7 +28,7 @@ from django_pgbus.schedules import stats, store, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.registry import registry
-from tests.schedules.support import at, clock, empty_registry, fire, other, plain, row  # noqa: F401
+from tests.schedules.support import at, fire, other, plain, row
 from tests.support.running import a_plan
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock", "empty_registry")]
@@ -146,7 +146,7 @@ def test_old_worker_that_restarts_neither_reverts_nor_deletes():
     assert fired(new, 1) == ["added", "new"]
 
 
-def test_deploy_keeps_a_slot_that_is_due(clock):  # noqa: F811
+def test_deploy_keeps_a_slot_that_is_due(clock):
     start(one="old")
     clock.now = at(1, 5)
     assert fired(start(one="new"), 1) == ["new"]
@@ -227,7 +227,7 @@ def test_schedule_of_an_app_that_fails_to_import_is_late_for_a_day(monkeypatch, 
     assert (row().removed_at is None, stats.late() is not None) == (is_kept, is_kept)
 
 
-def test_burst_worker_runs_the_slot_that_came_due_between_its_runs(clock):  # noqa: F811
+def test_burst_worker_runs_the_slot_that_came_due_between_its_runs(clock):
     expire(start(one="burst"))
     assert sweeps.mark_removed() == 1
     clock.now = at(4, 20)
@@ -235,7 +235,7 @@ def test_burst_worker_runs_the_slot_that_came_due_between_its_runs(clock):  # no
 
 
 @pytest.mark.parametrize(("removed_at", "expected"), [(at(4), ["new"]), (at(1), [])])
-def test_schedule_that_returns_long_after_its_removal_starts_afresh(clock, removed_at, expected):  # noqa: F811
+def test_schedule_that_returns_long_after_its_removal_starts_afresh(clock, removed_at, expected):
     expire(start(one="old"))
     Schedule.objects.update(removed_at=removed_at)
     clock.now = at(4, 20)

@@ -13,7 +13,7 @@ from django_pgbus.models import Schedule
 from django_pgbus.schedules import store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.schedules.history import Run
-from tests.schedules.support import HOURLY, at, clock, fire, plain, queued_slots, row  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire, plain, queued_slots, row
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]
 
@@ -45,7 +45,7 @@ def test_only_the_missed_slots_fire_after_the_clock_has_moved_back(knows_first_s
     assert queued_slots() == [at(1), at(5), at(2), at(3), at(4), at(6)]
 
 
-def test_a_late_manual_run_does_not_count_for_the_next_slot(clock):  # noqa: F811
+def test_a_late_manual_run_does_not_count_for_the_next_slot(clock):
     schedule("one", plain, cron=HOURLY, timezone="UTC")
     clock.now = at(1, 10)
     run_schedule("one")

@@ -22,7 +22,7 @@ from django_pgbus.schedules.missed import MAX_RECORDS, read_skips
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.schedules import support
-from tests.schedules.support import HOURLY, at, clock, fire, other, plain, queued_slots, row, skips  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire, other, plain, queued_slots, row, skips
 from tests.support.running import run_burst
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]

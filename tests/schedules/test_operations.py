@@ -21,7 +21,7 @@ from django_pgbus import (
     unschedule,
 )
 from django_pgbus.models import Schedule
-from tests.schedules.support import at, clock, fire, other, plain, queued_slots, row, skips, unique_reject  # noqa: F401
+from tests.schedules.support import at, fire, other, plain, queued_slots, row, skips, unique_reject
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]
 
@@ -82,14 +82,14 @@ def test_create_repeat_and_delete(django_assert_num_queries):
     assert fire(at(1)).results == []
 
 
-def test_new_task_and_arguments_keep_a_due_slot(clock):  # noqa: F811
+def test_new_task_and_arguments_keep_a_due_slot(clock):
     schedule("one", plain, every=HOUR)
     clock.now = at(1, 10)
     schedule("one", other, every=HOUR, args=[2])
     assert [(job.task.name, job.args) for job in fire(clock.now).results] == [("other", [2])]
 
 
-def test_new_timing_counts_from_now(clock):  # noqa: F811
+def test_new_timing_counts_from_now(clock):
     schedule("one", plain, every=HOUR)
     clock.now = at(4, 20)
     assert schedule("one", plain, every=HOUR / 2).next_slot == at(4, 30)
@@ -109,7 +109,7 @@ def test_rollback_undoes_every_operation():
     assert queued_slots() == []
 
 
-def test_slots_during_a_pause_are_not_run(clock):  # noqa: F811
+def test_slots_during_a_pause_are_not_run(clock):
     schedule("one", plain, every=HOUR, missed="all")
     assert [pause_schedule("one", by="ops"), pause_schedule("one")] == [True, False]
     assert schedule("one", plain, every=HOUR, missed="all", args=[1]).paused

@@ -10,7 +10,7 @@ from django_pgbus.schedules import jobs, sweeps
 from django_pgbus.schedules.missed import read_skips
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
-from tests.schedules.support import HOURLY, at, clock, fire, other, plain, row  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire, other, plain, row
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]
 

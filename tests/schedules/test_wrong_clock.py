@@ -16,7 +16,7 @@ from django_pgbus.schedules.clock import rewind
 from django_pgbus.schedules.loop import Scheduler
 from tests.schedules import support
 from tests.schedules.rows import no_schedules_in_code
-from tests.schedules.support import HOURLY, at, clock, fire, plain, queued_slots, row  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire, plain, queued_slots, row  # noqa: F401
 from tests.support.factories import ScheduleVersionFactory
 from tests.support.running import a_plan
 
@@ -48,7 +48,7 @@ def test_a_schedule_recovers_from_a_clock_that_was_behind(timing, missed):
     assert queued_slots() == [at(1), at(2), at(3)]
 
 
-def test_a_schedule_created_while_the_clock_was_ahead_recovers(clock):  # noqa: F811
+def test_a_schedule_created_while_the_clock_was_ahead_recovers(clock):
     clock.now += YEAR
     schedule("one", plain, cron=HOURLY, timezone="UTC")
     run_schedule("one")

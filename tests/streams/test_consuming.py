@@ -21,15 +21,13 @@ from tests.support.consumer_groups import (
     numbers,
     run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), *COMMITTED_WITH_AUTH]
 
 
 # --- what a handler is given ----------------------------------------------------------------------------
@@ -125,7 +123,7 @@ def test_only_the_named_groups_are_consumed():
     assert seen == ["two"] * 3
 
 
-def test_an_entry_appended_while_a_worker_runs_is_handled_at_once(long_server_uptime):  # noqa: F811
+def test_an_entry_appended_while_a_worker_runs_is_handled_at_once(long_server_uptime):
     stream = a_stream()
     seen: list[tuple[int, float]] = []
 

@@ -17,14 +17,14 @@ from django_pgbus.releases import known, own
 from django_pgbus.streams import apps, groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
-from tests.support.consumer_groups import ALL_STREAMS, _only_declared_groups  # noqa: F401
+from tests.support.consumer_groups import ALL_STREAMS
 from tests.support.ranges import a_group, a_stream, nothing
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), pytest.mark.django_db(transaction=True)]
 
 seen = []
 

@@ -21,7 +21,7 @@ from django_pgbus.streams import apps, declarations, group_sql, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.streams.logs import age, declared, made, payloads  # noqa: F401
+from tests.streams.logs import age, made, payloads
 from tests.support import stored
 from tests.support.plans import explained
 from tests.support.sessions import execute
@@ -36,7 +36,7 @@ def handle(entry):
 
 
 @pytest.fixture(autouse=True)
-def _no_other_groups(declared):  # noqa: F811
+def _no_other_groups(declared):
     seen.clear()
     Release.objects.all().delete()
     with mock.patch.dict(consumers, clear=True):

@@ -16,19 +16,12 @@ from django.db import connection, transaction
 
 from django_pgbus import task
 from django_pgbus.testing import consume_stream
-from tests.support.consumer_groups import (  # noqa: F401
-    ALL_STREAMS,
-    COMMITTED_WITH_AUTH,
-    _only_declared_groups,
-    effects,
-    failed,
-    run_consumer_groups,
-)
+from tests.support.consumer_groups import ALL_STREAMS, COMMITTED_WITH_AUTH, effects, failed, run_consumer_groups
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import ThreadedWorker, a_plan, run_burst
 from tests.support.waiting import TIMEOUT_SECONDS
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), *COMMITTED_WITH_AUTH]
 
 seen = []
 meeting = threading.Barrier(3)

@@ -24,8 +24,6 @@ from tests.support.consumer_groups import (
     numbers,
     run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker
 from tests.support.sessions import execute
@@ -33,7 +31,7 @@ from tests.support.signals import record_signal
 from tests.support.terminal import pgbus
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), *COMMITTED_WITH_AUTH]
 
 
 def test_a_group_that_is_paused_claims_nothing_until_it_is_resumed():

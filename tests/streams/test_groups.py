@@ -10,7 +10,6 @@ import pytest
 from django_pgbus import StreamDoesNotExist, signals
 from django_pgbus.models import Cursor
 from django_pgbus.streams import groups
-from tests.streams.logs import declared  # noqa: F401
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import run_burst
 from tests.support.signals import record_signal
@@ -19,7 +18,7 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("
 
 
 @pytest.fixture(autouse=True)
-def _only_these(declared: object) -> Iterator[None]:  # noqa: F811
+def _only_these(declared: object) -> Iterator[None]:
     with empty_registries():
         yield
 

@@ -16,14 +16,14 @@ from django_pgbus.reporting.health.report import health_report
 from django_pgbus.streams import groups, metrics, retry_entries, stats, sweeps
 from django_pgbus.testing import consume_stream
 from tests.streams.logs import age
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
 from tests.support.consumer_groups import at_once, by_account, failed, run_consumer_groups
 from tests.support.factories import DeadEntryFactory, EntryExceptionFactory
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 from tests.support.rows import now
 from tests.support.sessions import execute
 from tests.support.terminal import pgbus
+
+pytestmark = pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime")
 
 done: list[int] = []
 errors: dict[int, type[Exception]] = {}  # what the handlers raise, by position

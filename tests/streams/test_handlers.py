@@ -18,18 +18,12 @@ from django_pgbus import GiveUp
 from django_pgbus.streams import groups, sweeps
 from tests.streams.logs import age
 from tests.streams.producing import followed
-from tests.support.consumer_groups import (  # noqa: F401
-    COMMITTED_WITH_AUTH,
-    _only_declared_groups,
-    effects,
-    failed,
-    run_consumer_groups,
-)
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, effects, failed, run_consumer_groups
 from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), *COMMITTED_WITH_AUTH]
 
 seen = []
 gate = threading.Event()

@@ -24,11 +24,12 @@ from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS
 from django_pgbus.testing import consume_stream
 from tests.support import rows
-from tests.support.consumer_groups import _only_declared_groups, failed, run_consumer_groups  # noqa: F401
+from tests.support.consumer_groups import failed, run_consumer_groups
 from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import execute
 
 pytestmark = [
+    pytest.mark.usefixtures("_only_declared_groups"),
     pytest.mark.django_db(transaction=True),
     pytest.mark.filterwarnings("ignore:The key function of:RuntimeWarning"),
 ]

@@ -11,7 +11,7 @@ from django.db import transaction
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import partitions
 from tests.settings import XID_EPOCH
-from tests.streams.logs import declared, made, payloads  # noqa: F401
+from tests.streams.logs import made, payloads
 from tests.support.queueing import claim, complete, put
 from tests.support.sessions import execute
 from tests.support.statements import all_statements

@@ -12,7 +12,7 @@ from django_pgbus import signals
 from django_pgbus.models import StreamLog
 from django_pgbus.streams import appending, logs, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.streams.logs import declared, made, numbers, payloads, tables  # noqa: F401
+from tests.streams.logs import made, numbers, payloads, tables
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 

@@ -18,7 +18,7 @@ from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
+from tests.streams.logs import age, group, made, numbers, payloads, tables
 from tests.support.factories import EntryExceptionFactory, RangeLeaseFactory, StreamLogFactory
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus.streams import groups, logs, partitions, sweeps
-from tests.streams.logs import age, declared, group, made, payloads  # noqa: F401
+from tests.streams.logs import age, group, made, payloads
 from tests.support.ranges import a_group, empty_registries
 from tests.support.sessions import sessions
 
@@ -17,7 +17,7 @@ SWEEPS = pytest.mark.parametrize(("sweep", "size"), [(sweeps.trim_tail, 1000), (
 
 
 @pytest.fixture(autouse=True)
-def _no_consumers(declared):  # noqa: F811
+def _no_consumers(declared):
     with empty_registries():
         yield
 

@@ -27,15 +27,13 @@ from tests.support.consumer_groups import (
     failed,
     run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import execute
 from tests.support.signals import record_signal
 from tests.support.waiting import until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), *COMMITTED_WITH_AUTH]
 
 
 # --- retrying and discarding ------------------------------------------------------------------------------

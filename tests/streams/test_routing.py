@@ -20,15 +20,13 @@ from tests.support.consumer_groups import (
     cursor,
     numbers,
 )
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), *COMMITTED_WITH_AUTH]
 
 
 def test_a_burst_runs_jobs_that_it_routed_after_its_last_poll(monkeypatch):

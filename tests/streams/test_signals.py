@@ -8,13 +8,13 @@ from django_pgbus import signals
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.testing import consume_stream
 from tests.streams.producing import followed
-from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_declared_groups, at_once, run_consumer_groups  # noqa: F401
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, at_once, run_consumer_groups
 from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute
 from tests.support.signals import record_signal
 from tests.support.waiting import until
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups"), *COMMITTED_WITH_AUTH]
 
 
 def fails(entry):

@@ -15,14 +15,14 @@ from django_pgbus import Snooze
 from django_pgbus.plugins import stepping_back
 from django_pgbus.streams.consuming import loop, standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
-from tests.support.consumer_groups import _only_declared_groups, as_module_level, failed  # noqa: F401
+from tests.support.consumer_groups import as_module_level, failed
 from tests.support.factories import WorkerFactory
-from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.queueing import COMMITTED
 from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), COMMITTED]
 
 EVERY_KIND = pytest.mark.parametrize(
     "options",

@@ -22,7 +22,7 @@ from django_pgbus.queues.wake import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
 from django_pgbus.streams.apps import after_migrate
 from django_pgbus.streams.logs_sql import log_table
-from tests.streams.logs import declared, group, made, numbers, payloads, tables  # noqa: F401
+from tests.streams.logs import group, made, numbers, payloads, tables
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 

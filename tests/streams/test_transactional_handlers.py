@@ -19,13 +19,11 @@ from tests.support.consumer_groups import (
     numbers,
     run_consumer_groups,
 )
-from tests.support.consumer_groups import _only_declared_groups as _only_declared_groups
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute, sessions
 from tests.support.signals import record_signal
 
-pytestmark = COMMITTED_WITH_AUTH
+pytestmark = [pytest.mark.usefixtures("_only_declared_groups", "long_server_uptime"), *COMMITTED_WITH_AUTH]
 
 
 @pytest.mark.parametrize("size", [None, 1, 4, 100])

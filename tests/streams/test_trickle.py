@@ -7,12 +7,14 @@ import pytest
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consuming import claiming, leases, loop
 from tests.streams.producing import append, cursor, followed
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.usefixtures("long_server_uptime"),
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 seen: list[int] = []
 

@@ -21,9 +21,8 @@ from django_pgbus.streams import groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.testing import consume_stream
 from tests.streams.backoffs import HOUR, heard, pass_the_wait, stored
-from tests.support.consumer_groups import (  # noqa: F401
+from tests.support.consumer_groups import (
     ALL_STREAMS,
-    _only_declared_groups,
     all_done,
     as_module_level,
     at_once,
@@ -39,6 +38,7 @@ from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [
+    pytest.mark.usefixtures("_only_declared_groups"),
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
 ]
 

@@ -15,13 +15,13 @@ from django_pgbus.checks import check_project
 from django_pgbus.execution import runnable
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.streams.logs import declared, made  # noqa: F401
+from tests.streams.logs import made
 
 pytestmark = pytest.mark.django_db
 
 
 @pytest.fixture(autouse=True)
-def _no_other_groups(declared):  # noqa: F811
+def _no_other_groups(declared):
     with mock.patch.dict(consumers, clear=True):
         yield
 

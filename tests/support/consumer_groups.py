@@ -20,7 +20,7 @@ COMMITTED_WITH_AUTH = [
 ALL_STREAMS: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _only_declared_groups():
     with empty_registries():
         logs.forget()

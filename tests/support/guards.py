@@ -32,7 +32,7 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
         monkeypatch.setattr(module, name, replacement)
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
     monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "5s")

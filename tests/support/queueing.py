@@ -36,7 +36,7 @@ SAME_OUTCOME = "(message.delivery, message.claimed_at) = (outcome.delivery, to_t
 SAME_HELD = "(message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))"
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def long_server_uptime(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make PostgreSQL appear to have been up for a day, and reset this process's record of sent notifications."""
     monkeypatch.setattr(wake, "_sent", wake._RecentlySent())
@@ -46,12 +46,16 @@ def long_server_uptime(monkeypatch: pytest.MonkeyPatch) -> None:
 def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
     """Patch the SQL statements so that PostgreSQL appears to have started `ago` (an interval) in the past."""
     since = f"(statement_timestamp() - interval '{ago}') +"
+    changed = []
     for module in sql_modules():
         # The tests of schedules and of statistics choose the server's start time themselves.
         if not module.__name__.endswith("stats_sql") and "schedules" not in module.__name__:
             for name, statement in list(vars(module).items()):
                 if isinstance(statement, Statement) and UP_SINCE in statement.sql:
                     monkeypatch.setattr(module, name, replace(statement, sql=statement.sql.replace(UP_SINCE, since)))
+                    changed.append(name)
+    if not changed:
+        raise LookupError(f"No statement contains {UP_SINCE!r}.")
 
 
 def new_job(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:

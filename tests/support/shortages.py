@@ -50,7 +50,7 @@ def work(statement="SELECT 1"):
     execute(statement)
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _short_waits(monkeypatch):
     calls.clear()
     backing_off._first_shortage_at.cache_clear()

@@ -17,7 +17,7 @@ from django_pgbus.models import Delayed, Message
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import rules
 from django_pgbus.testing import run_enqueued
-from tests.events.examples import many_handlers, nobody_subscribed  # noqa: F401
+from tests.events.examples import many_handlers
 from tests.support.ranges import empty_registries
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]

@@ -25,8 +25,8 @@ from django_pgbus.formats import bulk
 from django_pgbus.models import Message
 from django_pgbus.postgres import keys, values
 from django_pgbus.streams import exceptions, groups
-from tests.events.examples import many_handlers, nobody_subscribed  # noqa: F401
-from tests.streams.logs import declared, made  # noqa: F401
+from tests.events.examples import many_handlers
+from tests.streams.logs import made
 from tests.support.queueing import COMMITTED
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("declared", "nobody_subscribed")]

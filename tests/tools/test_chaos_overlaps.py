@@ -8,11 +8,10 @@ from uuid import UUID
 import pytest
 
 from tests.support import queueing
-from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.sessions import execute
 from tools.chaos import overlaps, run_tables
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.release]
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 ONE, TWO = UUID(int=1), UUID(int=2)

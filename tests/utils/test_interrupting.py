@@ -17,10 +17,10 @@ from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.factories import StreamConsumerFactory
-from tests.support.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
+from tests.support.queueing import COMMITTED, claim_one, put
 from tests.support.waiting import until
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ from tests.worker.plans import process_plan
 until = partial(waiting.until, seconds=60)  # Child processes start slowly on a busy machine.
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _light_children(monkeypatch):
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "tests.worker.child_settings")
 

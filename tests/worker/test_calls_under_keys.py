@@ -18,7 +18,7 @@ from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
 from tests.support.waiting import TIMEOUT_SECONDS, until
-from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # noqa: F401
+from tests.worker.coroutines import CoroutineDeliveryFactory
 
 SHORT_SECONDS = 0.2
 
@@ -27,7 +27,7 @@ made = []
 
 
 @pytest.fixture(autouse=True)
-def executor(pool):  # noqa: F811
+def executor(pool):
     """Give the loop one thread, so that a second call must queue."""
     for each in (inside, gate, submitted, made):
         each.clear()
@@ -58,7 +58,7 @@ async def leaves_a_call(number):
     submitted.set()
 
 
-def started(pool, function, *, holds_key):  # noqa: F811
+def started(pool, function, *, holds_key):
     job = CoroutineDeliveryFactory()
     job.task = function.module_path
     prepared = pool.executor.prepare(job)
@@ -67,12 +67,12 @@ def started(pool, function, *, holds_key):  # noqa: F811
     return job
 
 
-def hand_back(pool, job):  # noqa: F811
+def hand_back(pool, job):
     job.hand_back = True
     pool.cancel(job)
 
 
-def test_a_run_without_a_key_does_not_wait_for_its_call(pool, outcomes):  # noqa: F811
+def test_a_run_without_a_key_does_not_wait_for_its_call(pool, outcomes):
     job = started(pool, blocks, holds_key=False)
     assert inside.wait(TIMEOUT_SECONDS)
     hand_back(pool, job)
@@ -81,7 +81,7 @@ def test_a_run_without_a_key_does_not_wait_for_its_call(pool, outcomes):  # noqa
 
 
 @pytest.mark.parametrize("debug", [False, True])
-def test_a_run_with_a_key_does_not_wait_for_a_dns_lookup(pool, outcomes, monkeypatch, debug):  # noqa: F811
+def test_a_run_with_a_key_does_not_wait_for_a_dns_lookup(pool, outcomes, monkeypatch, debug):
     monkeypatch.setattr(socket, "getaddrinfo", waits)
     pool.event_loop.start().set_debug(debug)
     job = started(pool, looks_up, holds_key=True)
@@ -91,7 +91,7 @@ def test_a_run_with_a_key_does_not_wait_for_a_dns_lookup(pool, outcomes, monkeyp
     assert type(outcomes[0]) is Requeued
 
 
-def test_a_run_with_a_key_succeeds_only_after_its_queued_call(pool, outcomes, executor):  # noqa: F811
+def test_a_run_with_a_key_succeeds_only_after_its_queued_call(pool, outcomes, executor):
     executor.submit(waits)
     started(pool, leaves_a_call, holds_key=True)
     assert submitted.wait(TIMEOUT_SECONDS)
@@ -102,7 +102,7 @@ def test_a_run_with_a_key_succeeds_only_after_its_queued_call(pool, outcomes, ex
     assert (type(outcomes[0]), made) == (Success, [1])
 
 
-def test_a_stopped_run_with_a_key_drops_its_queued_call(pool, outcomes, executor):  # noqa: F811
+def test_a_stopped_run_with_a_key_drops_its_queued_call(pool, outcomes, executor):
     executor.submit(waits)
     job = started(pool, leaves_a_call, holds_key=True)
     assert submitted.wait(TIMEOUT_SECONDS)
@@ -113,7 +113,7 @@ def test_a_stopped_run_with_a_key_drops_its_queued_call(pool, outcomes, executor
     assert (type(outcomes[0]), made) == (Requeued, [])
 
 
-def after_the_timeout(pool):  # noqa: F811
+def after_the_timeout(pool):
     """Return once the event loop has run the timers of a job that has started."""
     asyncio.run_coroutine_threadsafe(asyncio.sleep(SHORT_SECONDS * 2), pool.event_loop.start()).result(TIMEOUT_SECONDS)
 
@@ -142,7 +142,7 @@ async def leaves_a_query_in_its_executor(number):
 
 @COMMITTED
 @pytest.mark.parametrize(("function", "holds_key"), [(leaves_a_query, True), (leaves_a_query_in_its_executor, False)])
-def test_the_timeout_spares_the_queries_of_a_coroutine_that_has_returned(pool, outcomes, function, holds_key):  # noqa: F811
+def test_the_timeout_spares_the_queries_of_a_coroutine_that_has_returned(pool, outcomes, function, holds_key):
     started(pool, function, holds_key=holds_key)
     assert inside.wait(TIMEOUT_SECONDS)
     after_the_timeout(pool)
@@ -158,7 +158,7 @@ async def swallows_its_timeout(number):
 
 
 @COMMITTED
-def test_a_run_whose_call_was_stopped_does_not_succeed(pool, outcomes):  # noqa: F811
+def test_a_run_whose_call_was_stopped_does_not_succeed(pool, outcomes):
     started(pool, swallows_its_timeout, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
     after_the_timeout(pool)
@@ -188,7 +188,7 @@ async def shields_its_steps(number):
         gate.set()
 
 
-def test_a_stopped_run_with_a_key_waits_for_its_shielded_steps(pool, outcomes):  # noqa: F811
+def test_a_stopped_run_with_a_key_waits_for_its_shielded_steps(pool, outcomes):
     job = started(pool, shields_its_steps, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
     hand_back(pool, job)
@@ -209,7 +209,7 @@ async def shields_endless_steps(number):
         gate.set()
 
 
-def test_a_stopped_run_ends_beside_endless_steps_which_are_not_refused(pool, outcomes):  # noqa: F811
+def test_a_stopped_run_ends_beside_endless_steps_which_are_not_refused(pool, outcomes):
     job = started(pool, shields_endless_steps, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
     job.lease = SHORT_SECONDS

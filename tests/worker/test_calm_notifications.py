@@ -12,20 +12,17 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.worker.claiming import cancellations
 from tests.support.consumer import clock as clock
-from tests.support.consumer import (
-    run_for_a_while,
-    worker,  # noqa: F401
-)
-from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
+from tests.support.consumer import run_for_a_while
+from tests.support.queueing import COMMITTED, put
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 
 @pytest.fixture
-def start(worker, clock, monkeypatch):  # noqa: F811
+def start(worker, clock, monkeypatch):
     """Return a function that makes an idle consumer. It gets every notification, and `claims` has each claim's size."""
     monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
     claims, claim = [], Claimer.claim

@@ -15,11 +15,11 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop, Process
-from tests.support.queueing import COMMITTED, LEASE, claim, leased_for, long_server_uptime, put, requeue  # noqa: F401
+from tests.support.queueing import COMMITTED, LEASE, claim, leased_for, put, requeue
 from tests.support.running import a_plan
 from tests.support.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 STATUS = {"running": 1, "superseded": 0, "state": "running", "listening": True}
 

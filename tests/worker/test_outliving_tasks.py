@@ -20,7 +20,7 @@ from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
 from tests.support.waiting import TIMEOUT_SECONDS, until
-from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # noqa: F401
+from tests.worker.coroutines import CoroutineDeliveryFactory
 
 SHORT_SECONDS = 0.1
 LONG_SECONDS = 1000.0
@@ -74,7 +74,7 @@ client = Client()
 
 
 @pytest.fixture(autouse=True)
-def _client(pool, monkeypatch):  # noqa: F811
+def _client(pool, monkeypatch):
     # No exit follows `stop_waiting()` here, so nothing would close the connection of a thread for the rest of the run.
     monkeypatch.setattr(thread_calls, "ThreadSensitiveContext", contextlib.nullcontext)
     client.__init__()
@@ -102,7 +102,7 @@ def a_job(*, holds_key=True):
     return job
 
 
-def started(pool, function, *, holds_key=True, lease=SHORT_SECONDS):  # noqa: F811
+def started(pool, function, *, holds_key=True, lease=SHORT_SECONDS):
     job = CoroutineDeliveryFactory()
     job.task = function.module_path
     prepared = pool.executor.prepare(job)
@@ -113,7 +113,7 @@ def started(pool, function, *, holds_key=True, lease=SHORT_SECONDS):  # noqa: F8
     return job
 
 
-def let_pass(pool, seconds):  # noqa: F811
+def let_pass(pool, seconds):
     asyncio.run_coroutine_threadsafe(asyncio.sleep(seconds), pool.event_loop.start()).result(TIMEOUT_SECONDS)
 
 
@@ -140,7 +140,7 @@ async def is_cancelled(number):
     await asyncio.Event().wait()
 
 
-def fail_beside_reader(pool, function, way, holds_key):  # noqa: F811
+def fail_beside_reader(pool, function, way, holds_key):
     client.way = way
     job = started(pool, function, holds_key=holds_key)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
@@ -158,7 +158,7 @@ WAYS = pytest.mark.parametrize(
 
 @COMMITTED
 @WAYS
-def test_a_returned_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, way, holds_key):  # noqa: F811
+def test_a_returned_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, way, holds_key):
     client.way = way
     started(pool, returns, holds_key=holds_key)
     until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
@@ -175,8 +175,8 @@ def test_a_returned_run_ends_beside_a_reader_which_goes_on(pool, outcomes, repor
 @WAYS
 @pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
 def test_a_failed_run_waits_for_a_reader_until_the_exit_and_then_aborts_its_call(
-    pool,  # noqa: F811
-    outcomes,  # noqa: F811
+    pool,
+    outcomes,
     reported,
     function,
     way,
@@ -199,7 +199,7 @@ def test_a_failed_run_waits_for_a_reader_until_the_exit_and_then_aborts_its_call
 @COMMITTED
 @WAYS
 @pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
-def test_the_later_calls_of_a_failed_runs_reader_are_not_refused(pool, outcomes, function, way, holds_key):  # noqa: F811
+def test_the_later_calls_of_a_failed_runs_reader_are_not_refused(pool, outcomes, function, way, holds_key):
     fail_beside_reader(pool, function, way, holds_key)
     client.messages.put("no query")  # for the call that began before the run ended
     client.messages.put(2)
@@ -211,8 +211,8 @@ def test_the_later_calls_of_a_failed_runs_reader_are_not_refused(pool, outcomes,
 @WAYS
 @pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
 def test_a_failed_run_ends_beside_a_reader_whose_calls_end(
-    pool,  # noqa: F811
-    outcomes,  # noqa: F811
+    pool,
+    outcomes,
     reported,
     monkeypatch,
     function,
@@ -257,7 +257,7 @@ async def leaves_a_queued_call(number):
 @pytest.mark.parametrize("holds_key", [True, False])
 @pytest.mark.parametrize("way", ["to_thread", "sync_to_async"])
 @pytest.mark.parametrize("ending", ["return", "failure", "timeout", "cancel"])
-def test_a_live_tasks_queued_call_runs_in_this_process(pool, outcomes, monkeypatch, ending, way, holds_key):  # noqa: F811
+def test_a_live_tasks_queued_call_runs_in_this_process(pool, outcomes, monkeypatch, ending, way, holds_key):
     monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS * 5)
     client.way, client.ending = way, ending
     pool.event_loop.start().set_default_executor(client.executor)
@@ -280,7 +280,7 @@ def test_a_live_tasks_queued_call_runs_in_this_process(pool, outcomes, monkeypat
     assert client.received == [1]
 
 
-def test_a_timeout_does_not_make_a_call_hang_that_is_shorter_than_a_lease(pool, monkeypatch):  # noqa: F811
+def test_a_timeout_does_not_make_a_call_hang_that_is_shorter_than_a_lease(pool, monkeypatch):
     monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS * 3)
     job = started(pool, times_out, lease=LONG_SECONDS)
     until(lambda: job in thread_calls._waiting_runs)
@@ -306,7 +306,7 @@ async def gathers(number):
     await calls
 
 
-def test_a_queued_call_is_dropped_although_the_cancellation_reaches_its_task_late(pool, outcomes):  # noqa: F811
+def test_a_queued_call_is_dropped_although_the_cancellation_reaches_its_task_late(pool, outcomes):
     pool.event_loop.start().set_default_executor(client.executor)
     started(pool, gathers)
     until(lambda: outcomes)
@@ -319,7 +319,7 @@ async def returns_in_time(number):
     await client.connect()
 
 
-def test_the_reader_of_a_returned_run_holds_the_key_but_does_not_get_the_process_replaced(pool, outcomes, reported):  # noqa: F811
+def test_the_reader_of_a_returned_run_holds_the_key_but_does_not_get_the_process_replaced(pool, outcomes, reported):
     started(pool, returns_in_time, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
     watch = pool.executor._watch
@@ -332,7 +332,7 @@ def test_the_reader_of_a_returned_run_holds_the_key_but_does_not_get_the_process
 
 @COMMITTED
 @pytest.mark.parametrize(("way", "holds_key"), [("to_thread", True), ("sync_to_async", True), ("sync_to_async", False)])
-def test_a_timeout_stops_the_earlier_call_of_a_child_at_its_next_query(pool, outcomes, reported, way, holds_key):  # noqa: F811
+def test_a_timeout_stops_the_earlier_call_of_a_child_at_its_next_query(pool, outcomes, reported, way, holds_key):
     client.way = way
     job = started(pool, times_out, holds_key=holds_key, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
@@ -363,14 +363,14 @@ async def leaves_a_child_between_calls(number):
         await asyncio.Event().wait()
 
 
-def let_the_child_end(pool):  # noqa: F811
+def let_the_child_end(pool):
     pool.event_loop.start().call_soon_threadsafe(client.go_on.set)
     until(client.reader.done)
 
 
 @COMMITTED
 @pytest.mark.parametrize("ending", ["failure", "timeout"])
-def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcomes, reported, ending):  # noqa: F811
+def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcomes, reported, ending):
     client.ending = ending
     started(pool, leaves_a_child_between_calls, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
@@ -390,7 +390,7 @@ def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcome
         ("return", LONG_SECONDS, LONG_SECONDS, 0),
     ],
 )
-def test_a_run_ends_beside_an_idle_task(pool, outcomes, reported, monkeypatch, ending, lease, idle_seconds, warnings):  # noqa: F811
+def test_a_run_ends_beside_an_idle_task(pool, outcomes, reported, monkeypatch, ending, lease, idle_seconds, warnings):
     monkeypatch.setattr(thread_calls, "IDLE_SECONDS", idle_seconds)
     client.ending = ending
     started(pool, leaves_a_child_between_calls, lease=lease)
@@ -415,7 +415,7 @@ async def cancels_its_task(number):
 
 @pytest.mark.parametrize("way", ["to_thread", "sync_to_async"])
 @pytest.mark.parametrize("function", [gives_up, cancels_its_task], ids=lambda function: function.name)
-def test_a_call_that_was_given_up_on_holds_the_key_until_it_ends(pool, outcomes, reported, function, way):  # noqa: F811
+def test_a_call_that_was_given_up_on_holds_the_key_until_it_ends(pool, outcomes, reported, function, way):
     client.way = way
     started(pool, function)
     until(thread_calls.lingering_runs)
@@ -433,13 +433,13 @@ async def gives_up_on_a_shielded_call(number):
     shielded.cancel()
 
 
-def test_a_shielded_call_holds_the_key_for_one_lease(pool, outcomes, reported):  # noqa: F811
+def test_a_shielded_call_holds_the_key_for_one_lease(pool, outcomes, reported):
     started(pool, gives_up_on_a_shielded_call)
     until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
     assert reported == ["Client.receive() from to_thread()"]
 
 
-def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):  # noqa: F811
+def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):
     pool.event_loop.start()
 
     async def run():
@@ -451,7 +451,7 @@ def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):
     assert len(reported) == 1
 
 
-def test_outside_a_worker_a_failed_run_stops_waiting_for_a_reader(pool, reported):  # noqa: F811
+def test_outside_a_worker_a_failed_run_stops_waiting_for_a_reader(pool, reported):
     pool.event_loop.start()
 
     async def run():
@@ -465,7 +465,7 @@ def test_outside_a_worker_a_failed_run_stops_waiting_for_a_reader(pool, reported
 
 
 @pytest.mark.parametrize("holds_key", [True, False])
-def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool, holds_key):  # noqa: F811
+def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool, holds_key):
     has_ended = asyncio.Event()
 
     async def write():
@@ -486,7 +486,7 @@ def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool
 
 
 @COMMITTED
-def test_a_task_that_outlives_a_stream_handler_can_query_although_the_run_cannot(pool):  # noqa: F811
+def test_a_task_that_outlives_a_stream_handler_can_query_although_the_run_cannot(pool):
     """The task may be a shared client's, and its calls run in the same thread as those of the handler."""
     interception.install()
     job = a_job()

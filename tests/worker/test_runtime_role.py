@@ -22,7 +22,7 @@ from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
 from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
-from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
+from tests.streams.logs import age, made, numbers, payloads
 from tests.support.enqueue_functions import EVERY_WAY, enqueue_in_every_way
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import claim, complete, put

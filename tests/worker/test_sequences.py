@@ -18,7 +18,7 @@ from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import chain, get_chain
-from tests.streams.logs import declared, group, made, payloads  # noqa: F401
+from tests.streams.logs import group, made, payloads
 from tests.support.factories import SubscriptionFactory
 from tests.support.queueing import claim, complete, put
 from tests.support.sessions import execute, sessions

@@ -26,12 +26,11 @@ from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.support.harness import alive
 from tests.worker.plans import process_plan
 from tests.worker.supervising import Recorder, running, until
-from tests.worker.supervising import _light_children as _light_children
 
 HELD = [HeldJob(1, 3, True, False), HeldJob(2, 1, False, True)]
 
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.usefixtures("_light_children"), pytest.mark.processes]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems need a temporary file.")

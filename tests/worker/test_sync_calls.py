@@ -17,7 +17,7 @@ from tests.support.queueing import state
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
-from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
+from tests.worker.coroutines import CoroutineDeliveryFactory, put
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
 timed_out = []
@@ -54,14 +54,14 @@ async def blocks_for_too_long(number):
         timed_out.append(number)
 
 
-def started(pool, name):  # noqa: F811
+def started(pool, name):
     job = CoroutineDeliveryFactory()
     job.task = f"{__name__}.{name}"
     put(pool, job)
     return job
 
 
-def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # noqa: F811
+def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):
     job = started(pool, "blocks")
     assert inside.wait(TIMEOUT_SECONDS)
     job.hand_back = True
@@ -73,7 +73,7 @@ def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # n
     assert type(outcomes[0]) is Requeued
 
 
-def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_behind_it_is_not(pool, outcomes):  # noqa: F811
+def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_behind_it_is_not(pool, outcomes):
     watch = pool.executor._watch
     stuck = started(pool, "blocks_for_too_long")
     assert inside.wait(TIMEOUT_SECONDS)
@@ -125,7 +125,7 @@ async def fails_beside_a_call(number):
     await asyncio.gather(sync_to_async(inside.clear)(), fails())
 
 
-def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
+def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):
     judged = threading.Event()
     monkeypatch.setattr("django_pgbus.execution.executor.outcome_if_stopped", lambda call: judged.set())
     started(pool, "blocks")
@@ -145,7 +145,7 @@ async def leaves_a_call_behind(number):
     left.cancel()
 
 
-def test_a_run_has_succeeded_only_once_its_call_has_ended(pool, outcomes):  # noqa: F811
+def test_a_run_has_succeeded_only_once_its_call_has_ended(pool, outcomes):
     started(pool, "leaves_a_call_behind")
     until(lambda: outcomes or awaited.is_set())
     before = list(outcomes)

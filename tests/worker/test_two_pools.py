@@ -14,17 +14,13 @@ from django_pgbus.postgres import Statement, pooler
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
 from django_pgbus.queues import claim_sql
-from tests.support.consumer import (  # noqa: F401
-    clock,
-    run_for_a_while,
-    unpaced,
-)
 from tests.support.consumer import pools as pools
+from tests.support.consumer import run_for_a_while
 from tests.support.plans import explained
-from tests.support.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, new_job  # noqa: F401
+from tests.support.queueing import COMMITTED, claim, expire_leases, insert, new_job
 from tests.support.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 BACKLOG = 6000  # more than a rescan reads
 
@@ -52,7 +48,7 @@ def rows_passed_over(text, params):
 
 
 @pytest.mark.parametrize("size", [1, 8])
-def test_a_job_of_either_pool_costs_one_claim(pools, clock, size):  # noqa: F811
+def test_a_job_of_either_pool_costs_one_claim(pools, clock, size):
     w, names = pools(threads=size, children=size), ["child", "child", "thread", "child", "thread"]
     for name in names:
         id = put(name)
@@ -62,7 +58,7 @@ def test_a_job_of_either_pool_costs_one_claim(pools, clock, size):  # noqa: F811
 
 
 @pytest.mark.parametrize(("full", "free"), [("child", "thread"), ("thread", "child")])
-def test_a_full_pool_and_its_backlog_do_not_hold_up_the_other(pools, clock, full, free):  # noqa: F811
+def test_a_full_pool_and_its_backlog_do_not_hold_up_the_other(pools, clock, full, free):
     fill(full)
     put(free)
     w = pools(threads=3, children=3)
@@ -192,7 +188,7 @@ def test_a_burst_is_not_idle_while_a_job_waits_for_a_child(pools):
 def rated(): ...
 
 
-def test_jobs_that_wait_for_a_rate_limit_are_claimed_by_their_own_pool(pools, unpaced):  # noqa: F811
+def test_jobs_that_wait_for_a_rate_limit_are_claimed_by_their_own_pool(pools, unpaced):
     w = pools(children=0, process_tasks=[rated.module_path])
     enqueue_many(rated, [([], {})] * 5)
     w.settle()

@@ -2,6 +2,11 @@ import gc
 
 import pytest
 
+from tests.schedules.support import clock
+from tests.workflows.families import script
+
+__all__ = ["clock", "script"]
+
 
 @pytest.fixture(scope="module", autouse=True)
 def _collect_abandoned_tasks():

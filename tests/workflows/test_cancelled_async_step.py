@@ -11,7 +11,7 @@ from django_pgbus import cancel, task, workflows
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.waiting import until
-from tests.workflows.families import SCRIPT, echo, script, state_of  # noqa: F401
+from tests.workflows.families import SCRIPT, echo, state_of
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]
 

@@ -20,18 +20,7 @@ from tests.support.factories import BlockedExecutionFactory
 from tests.support.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
 from tests.support.sessions import execute
 from tests.support.terminal import pgbus
-from tests.workflows.families import (
-    adds_a_job,
-    children_of,
-    echo,
-    limited_parent,
-    parent,
-    run,
-    script,  # noqa: F401
-    start,
-    state_of,
-    tree,
-)
+from tests.workflows.families import adds_a_job, children_of, echo, limited_parent, parent, run, start, state_of, tree
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]
 

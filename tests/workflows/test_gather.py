@@ -53,7 +53,6 @@ from tests.workflows.families import (
     limited_parent,
     parent,
     run,
-    script,  # noqa: F401
     start,
     state_of,
     tree,

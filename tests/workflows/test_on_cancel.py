@@ -26,7 +26,7 @@ from django_pgbus.workflows import WorkflowError, compensations
 from tests.support import queueing
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
-from tests.workflows.families import SCRIPT, error_of, limited_parent, parent, run, script, start, state_of  # noqa: F401
+from tests.workflows.families import SCRIPT, error_of, limited_parent, parent, run, start, state_of
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]
 

@@ -11,7 +11,7 @@ from django_pgbus.tasks import lifecycle
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
 from tests.support.terminal import pgbus
-from tests.workflows.families import SCRIPT, children_of, echo, run, script, start, state_of, tree  # noqa: F401
+from tests.workflows.families import SCRIPT, children_of, echo, run, start, state_of, tree
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]
 

@@ -33,13 +33,13 @@ from django_pgbus.models import Compensation, DeadLetter, Message
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, advancing
-from tests.schedules.support import HOURLY, at, clock, fire  # noqa: F401
+from tests.schedules.support import HOURLY, at, fire
 from tests.support import constrained
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import until
-from tests.workflows.families import SCRIPT, echo, error_of, run, script, start, state_of  # noqa: F401
+from tests.workflows.families import SCRIPT, echo, error_of, run, start, state_of
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]
 

@@ -21,11 +21,11 @@ from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
 from tests.support.constrained import enqueue
-from tests.support.queueing import long_server_uptime, state  # noqa: F401
+from tests.support.queueing import state
 from tests.support.sessions import execute
 from tests.workflows.waiting import let_time_pass, receives, result, run_next, sleeper, step_states, unread
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.django_db]
 
 
 @task

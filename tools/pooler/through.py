@@ -27,7 +27,7 @@ from tests.support.sessions import execute
 from tests.support.waiting import until
 from tools.pooler.plugin import LISTEN
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), COMMITTED]
 
 # What somebody would get from us with a session that we had before; the pooler itself sees to the first names.
 # `transaction_isolation` is set anew by each transaction, whatever its source says after another test's stricter one.

@@ -1,2 +1,11 @@
-from tests.support.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)
-from tests.support.races import reuse_session_connections  # noqa: F401
+import pytest
+
+from tests.support.guards import long_lock_timeout
+from tests.support.races import reuse_session_connections
+
+__all__ = ["long_lock_timeout", "reuse_session_connections"]
+
+
+@pytest.fixture(autouse=True)
+def _long_server_uptime(long_server_uptime):
+    """Apply the fixture to every test in this folder."""

@@ -42,18 +42,12 @@ from tests.support.constrained import (
     unique_or_error,
 )
 from tests.support.factories import SemaphoreFactory, SlotFactory, UniquenessKeyFactory
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-    skipping_promotion_check,
-    started,
-    without_promotion_check,
-)
+from tests.support.guards import run_without_blocking, skipping_promotion_check, started, without_promotion_check
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, snooze, state
 from tests.support.sessions import sessions
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout"), COMMITTED, pytest.mark.races]
 
 
 @limits_concurrency(to=2, key=lambda key: key, on_conflict="raise")

@@ -5,8 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.contrib.celery.app import app
-from tests.processes.conftest import holding, runworker  # noqa: F401
+from tests.processes.conftest import holding, runworker, runworker_there, server
 from tests.settings import CELERY_APPS, WORKER_APPS
+from tests.support.consumer import clock, pools
+from tests.support.runworker import planned
+from tests.support.shortages import _short_waits, role
+
+__all__ = ["_short_waits", "clock", "holding", "planned", "pools", "role", "runworker", "runworker_there", "server"]
 
 PGBUS = {"CELERY_APP": "tests.contrib.celery.app"}
 
@@ -35,7 +40,7 @@ def celery_conf():
 
 
 @pytest.fixture
-def celery_worker(runworker):  # noqa: F811
+def celery_worker(runworker):
     """Return a function like `runworker` for workers with the Celery app. Pass Celery's settings as `CELERY_*`."""
 
     def start(*arguments, pgbus=None, settings=None, **more):

@@ -18,10 +18,6 @@ from tests.contrib.celery.running import job_of
 from tests.contrib.celery.start_marks import flags, w  # noqa: F401
 from tests.contrib.celery.tasks import add
 from tests.processes.support.harness import runs, until, until_equal, value
-from tests.support.consumer import (
-    clock,  # noqa: F401
-    pools,  # noqa: F401
-)
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

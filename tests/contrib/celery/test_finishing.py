@@ -38,7 +38,6 @@ from tests.contrib.celery.finishing import redis_url as redis_url
 from tests.contrib.celery.finishing import seen as seen
 from tests.contrib.celery.running import job_of, run_all
 from tests.contrib.celery.tasks import add
-from tests.processes.conftest import runworker_there, server  # noqa: F401
 from tests.processes.support.harness import count, execute, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.running import a_worker
@@ -394,7 +393,7 @@ def test_a_crash_after_the_success_calls_no_errback(celery_worker):
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.parametrize("pool", ["threads", "prefork"])
-def test_a_task_outlives_its_lease_and_its_time_limit_in_an_outage(server, runworker_there, pool, tmp_path):  # noqa: F811
+def test_a_task_outlives_its_lease_and_its_time_limit_in_an_outage(server, runworker_there, pool, tmp_path):
     settings = {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS], "CELERY_WORKER_POOL": pool}
     runworker_there("--threads=2", pgbus=PGBUS | {"VISIBILITY_TIMEOUT": 3}, settings=settings).ready()
     first = control_tasks.hold.s(str(file := tmp_path / "running")).set(soft_time_limit=3, time_limit=4)

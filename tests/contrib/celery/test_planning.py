@@ -19,9 +19,6 @@ from django_pgbus.management.commands import runworker
 from django_pgbus.worker import config
 from tests.contrib.celery.conftest import PGBUS
 from tests.contrib.celery.tasks import add
-from tests.support.runworker import planned  # noqa: F401
-
-# ruff: noqa: F811
 
 
 @pytest.fixture(autouse=True)

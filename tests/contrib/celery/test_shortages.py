@@ -11,19 +11,11 @@ from django_pgbus.contrib.celery import running
 from django_pgbus.execution import shortages
 from tests.contrib.celery.app import app
 from tests.contrib.celery.running import job_of
-from tests.support.shortages import (  # noqa: F401
-    _short_waits,
-    calls,
-    configure,
-    limit,
-    limited_worker,
-    role,
-    shortage,
-    work,
-)
+from tests.support.shortages import calls, configure, limit, limited_worker, shortage, work  # noqa: F401
 from tests.support.waiting import until
 
 pytestmark = [
+    pytest.mark.usefixtures("_short_waits"),
     pytest.mark.django_db(transaction=True),
     pytest.mark.needs_session("the tests limit the sessions of a role"),
     pytest.mark.usefixtures("role"),

@@ -27,14 +27,10 @@ from tests.contrib.celery.start_marks import w as w
 from tests.contrib.celery.tasks import add
 from tests.processes.support import pool_tasks
 from tests.processes.support.harness import finished, runs, until, value
-from tests.support.consumer import (
-    clock,  # noqa: F401
-    pools,  # noqa: F401
-)
-from tests.support.queueing import claim, expire_leases, long_server_uptime  # noqa: F401
+from tests.support.queueing import claim, expire_leases
 from tests.support.sessions import execute, sessions
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.django_db(transaction=True)]
 
 
 def claim_as_a_thread():

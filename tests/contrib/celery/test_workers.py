@@ -25,7 +25,6 @@ from tests.contrib.celery import run_tasks as tasks
 from tests.contrib.celery.conftest import PGBUS
 from tests.contrib.celery.running import ended, job_of
 from tests.contrib.celery.tasks import add
-from tests.processes.conftest import runworker_there, server  # noqa: F401
 from tests.processes.support.harness import DRAINING, alive, archived, finished, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 
@@ -97,7 +96,7 @@ def test_a_task_that_is_not_acknowledged_on_timeout_runs_again(celery_worker):
 
 
 @pytest.mark.release
-def test_a_task_survives_a_database_restart_that_outlasts_its_lease(server, runworker_there, tmp_path):  # noqa: F811
+def test_a_task_survives_a_database_restart_that_outlasts_its_lease(server, runworker_there, tmp_path):
     apps = {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS]}
     runworker_there(pgbus=PGBUS | {"VISIBILITY_TIMEOUT": 3}, settings=apps)
     result = control_tasks.hold.delay(str(file := tmp_path / "running"))

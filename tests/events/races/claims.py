@@ -33,7 +33,7 @@ from tests.support.queueing import (
 from tests.support.sessions import execute
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def nothing_is_remembered():
     completed.clear()
     sample_handlers.ran.clear()

@@ -1,2 +1,13 @@
-from tests.support.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)
-from tests.support.races import reuse_session_connections  # noqa: F401
+import pytest
+
+from tests.events.races.claims import nothing_is_remembered
+from tests.support.guards import long_lock_timeout
+from tests.support.races import reuse_session_connections
+from tests.support.settlements import completer, superseded
+
+__all__ = ["completer", "long_lock_timeout", "nothing_is_remembered", "reuse_session_connections", "superseded"]
+
+
+@pytest.fixture(autouse=True)
+def _long_server_uptime(long_server_uptime):
+    """Apply the fixture to every test in this folder."""

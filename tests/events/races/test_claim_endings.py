@@ -21,7 +21,6 @@ from tests.events.races.claims import (
     run_beside_another,
     silent_holder_and_duplicate,
 )
-from tests.events.races.claims import nothing_is_remembered as nothing_is_remembered
 from tests.events.races.mutations import COMPLETES_OTHERS
 from tests.events.sample_handlers import (
     claim_events,
@@ -30,10 +29,7 @@ from tests.events.sample_handlers import (
     picked_up,
     publish_once,
 )
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    waits,
-)
+from tests.support.guards import waits
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import (
     COMMITTED,
@@ -47,9 +43,9 @@ from tests.support.queueing import (
     state,
 )
 from tests.support.sessions import sessions
-from tests.support.settlements import completer, success, superseded  # noqa: F401  (fixtures)
+from tests.support.settlements import success
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout", "nothing_is_remembered"), COMMITTED, pytest.mark.races]
 
 
 # --- completion ---------------------------------------------------------------------------------------
@@ -102,7 +98,7 @@ def test_an_unresponsive_run_that_was_not_taken_over_completes():
     assert held_by(event) == (holder.id, holder.delivery, True)
 
 
-def test_a_completion_repeated_after_a_lost_reply_is_a_success(completer, superseded):  # noqa: F811
+def test_a_completion_repeated_after_a_lost_reply_is_a_success(completer, superseded):
     event, holder, duplicate = holder_and_duplicate()
     assert complete(holder) == {holder.id}  # committed, and the reply was lost
     completer.settle(success(holder))
@@ -112,7 +108,7 @@ def test_a_completion_repeated_after_a_lost_reply_is_a_success(completer, supers
     comes_to_one_run(event)
 
 
-def test_a_superseded_completion_is_reported_as_superseded(completer, superseded):  # noqa: F811
+def test_a_superseded_completion_is_reported_as_superseded(completer, superseded):
     event, holder, duplicate = silent_holder_and_duplicate()
     assert pick_up(duplicate).taken == [duplicate]
     completer.settle(success(holder))

@@ -20,7 +20,6 @@ from tests.events.races.claims import (
     redelivered,
     silent_holder_and_duplicate,
 )
-from tests.events.races.claims import nothing_is_remembered as nothing_is_remembered
 from tests.events.sample_handlers import (
     ONCE,
     claim_event,
@@ -31,10 +30,7 @@ from tests.events.sample_handlers import (
     publish_once,
 )
 from tests.support import queueing
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-)
+from tests.support.guards import run_without_blocking
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import (
     COMMITTED,
@@ -45,7 +41,7 @@ from tests.support.queueing import (
 )
 from tests.support.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout", "nothing_is_remembered"), COMMITTED, pytest.mark.races]
 
 
 @pytest.fixture

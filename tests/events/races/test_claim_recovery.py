@@ -27,7 +27,6 @@ from tests.events.races.claims import (
     reap,
     redelivered,
 )
-from tests.events.races.claims import nothing_is_remembered as nothing_is_remembered
 from tests.events.sample_handlers import (
     claim_event,
     claim_events,
@@ -37,10 +36,7 @@ from tests.events.sample_handlers import (
     picked_up,
     publish_once,
 )
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    patch_lifecycle,
-)
+from tests.support.guards import patch_lifecycle
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import (
     COMMITTED,
@@ -58,7 +54,7 @@ from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout", "nothing_is_remembered"), COMMITTED, pytest.mark.races]
 
 
 # --- what is broken on purpose ------------------------------------------------------------------------

@@ -15,7 +15,6 @@ from django_pgbus.events.processed_events import completed
 from django_pgbus.models import BlockedExecution, ProcessedEvent
 from django_pgbus.tasks import lifecycle
 from tests.events.races.claims import age, comes_to_one_run, held_by, holder_and_duplicate, is_held, run_beside_another
-from tests.events.races.claims import nothing_is_remembered as nothing_is_remembered
 from tests.events.sample_handlers import (
     ONCE,
     claim_event,
@@ -25,10 +24,7 @@ from tests.events.sample_handlers import (
     publish_once,
 )
 from tests.support.factories import BlockedExecutionFactory
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-)
+from tests.support.guards import run_without_blocking
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import (
     COMMITTED,
@@ -39,7 +35,7 @@ from tests.support.queueing import (
 )
 from tests.support.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout", "nothing_is_remembered"), COMMITTED, pytest.mark.races]
 
 
 # --- what is broken on purpose ------------------------------------------------------------------------

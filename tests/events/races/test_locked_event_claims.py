@@ -16,7 +16,7 @@ from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up, publish_once
 from tests.jobs import noop
-from tests.support.queueing import COMMITTED, LEASE, complete, holding, long_server_uptime, state  # noqa: F401
+from tests.support.queueing import COMMITTED, LEASE, complete, holding, state
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until

@@ -9,15 +9,11 @@ from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.processed_events import completed
 from django_pgbus.models import EventCount
 from tests.events.races.claims import comes_to_one_run, holder_and_duplicate
-from tests.events.races.claims import nothing_is_remembered as nothing_is_remembered
 from tests.events.sample_handlers import (
     ONCE,
     pick_up,
 )
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-)
+from tests.support.guards import run_without_blocking
 from tests.support.queueing import (
     COMMITTED,
     complete,
@@ -25,7 +21,7 @@ from tests.support.queueing import (
 )
 from tests.support.sessions import sessions
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout", "nothing_is_remembered"), COMMITTED, pytest.mark.races]
 
 
 def skips():

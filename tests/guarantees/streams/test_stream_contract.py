@@ -16,11 +16,13 @@ from tests.guarantees.streams import handling
 from tests.guarantees.streams.driving import InlineRun, WorkerRun
 from tests.guarantees.streams.promises import broken_promises
 from tests.guarantees.streams.table import ENDINGS, Shape, shapes_for
-from tests.processes.conftest import runworker  # noqa: F401
 from tests.processes.support.harness import execute
-from tests.processes.support.stream_state import _nothing_is_remembered  # noqa: F401
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.timeout(200)]
+pytestmark = [
+    pytest.mark.usefixtures("_nothing_is_remembered"),
+    pytest.mark.django_db(transaction=True),
+    pytest.mark.timeout(200),
+]
 
 INLINE_ENDINGS = [ending for ending, row in ENDINGS.items() if not row.needs_worker]
 
@@ -63,7 +65,7 @@ def check_promises(shapes):
 
 @pytest.mark.processes
 @pytest.mark.parametrize("shapes", list(runs(ENDINGS)), indirect=True)
-def test_every_promise_holds_on_two_processes(shapes, runworker):  # noqa: F811
+def test_every_promise_holds_on_two_processes(shapes, runworker):
     run = WorkerRun(shapes, runworker)
     run.drive()
     assert run.worker.stop() == 0

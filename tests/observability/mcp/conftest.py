@@ -1,1 +1,3 @@
-from tests.admin.conftest import long_up, places  # noqa: F401  (fixtures for all tests here)
+from tests.admin.conftest import long_up, places
+
+__all__ = ["long_up", "places"]

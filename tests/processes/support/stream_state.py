@@ -8,7 +8,7 @@ from django_pgbus.streams import logs
 from tests.support.ranges import empty_registries
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _nothing_is_remembered():
     with empty_registries():
         logs.forget()

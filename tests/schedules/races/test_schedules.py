@@ -8,17 +8,7 @@ from django.db import Error, OperationalError, connection
 from django_pgbus import pause_schedule, recurring, run_schedule, schedule, unschedule
 from django_pgbus.schedules import firing, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
-from tests.schedules.support import (  # noqa: F401
-    at,
-    clock,
-    empty_registry,
-    fire,
-    limited_block,
-    plain,
-    queued_slots,
-    row,
-    unique_reject,
-)
+from tests.schedules.support import at, fire, limited_block, plain, queued_slots, row, unique_reject
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
@@ -118,7 +108,7 @@ def test_open_transaction_that_holds_a_uniqueness_key_delays_no_other_schedule(o
     assert [job.args for job in fire(at(1, 0, 1)).results] == [["one"]]
 
 
-def test_locked_row_delays_no_other_schedule_of_a_deploy(other, empty_registry):  # noqa: F811
+def test_locked_row_delays_no_other_schedule_of_a_deploy(other, empty_registry):
     schedule("locked", plain, every=HOUR)
     for name in ("locked", "second"):
         recurring(every=HOUR, name=name)(plain)
@@ -132,7 +122,7 @@ def test_locked_row_delays_no_other_schedule_of_a_deploy(other, empty_registry):
     assert row("locked").declared_by == [version.fingerprint]
 
 
-def test_operations_follow_the_lock_order(empty_registry):  # noqa: F811
+def test_operations_follow_the_lock_order(empty_registry):
     guard = LockGuard()
     recurring(every=HOUR, args=["key"], overlap="skip")(limited_block)
     version = CodeVersion(empty_registry.definitions(), lease_seconds=30)

@@ -22,7 +22,7 @@ seen: list[int] = []
 broken: set[int] = set()
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def _only_these(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(handling, "KEY_WAIT_SECONDS", 5.0)
     seen.clear()

@@ -4,11 +4,11 @@ import pytest
 
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.progress import Progress
-from tests.streams.races.keyed import Around, _only_these, two_workers  # noqa: F401
+from tests.streams.races.keyed import Around, two_workers
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import COMMITTED
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("_only_these"), COMMITTED, pytest.mark.races]
 
 
 @fails_if(

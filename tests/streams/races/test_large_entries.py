@@ -12,12 +12,12 @@ from django_pgbus.models import EntryException
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import keys, leases, routing
 from tests.streams.races.backlogs import BOTH, claimed, handled
-from tests.streams.races.keyed import Worker, _only_these, at_once, broken, seen, takes, waiting  # noqa: F401
+from tests.streams.races.keyed import Worker, at_once, broken, seen, takes, waiting
 from tests.support.queueing import COMMITTED
 from tests.support.ranges import Claimer, a_group, a_stream, positions
 from tests.support.sessions import execute
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("_only_these"), COMMITTED, pytest.mark.races]
 
 LARGE = "x" * 1_000_000  # The fifth entry reaches the limit, although PostgreSQL stores only 12 kB of each.
 ALL = list(range(1, 13))

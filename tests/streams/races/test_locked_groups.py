@@ -13,7 +13,7 @@ from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import loop
 from tests.streams.producing import append, cursor, followed
-from tests.streams.races.keyed import _only_these, broken, seen, takes  # noqa: F401
+from tests.streams.races.keyed import broken, seen, takes
 from tests.support.bouncer import in_front_of, is_installed
 from tests.support.queueing import COMMITTED
 from tests.support.ranges import Claimer, a_group, a_stream
@@ -21,7 +21,7 @@ from tests.support.sessions import POOLED, execute, sessions
 from tests.support.signals import record_signal
 from tests.support.waiting import until
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("_only_these"), COMMITTED, pytest.mark.races]
 
 
 def rebuild_beside_another_group(worker, stream, rebuilder):

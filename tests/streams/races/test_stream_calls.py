@@ -20,7 +20,7 @@ from django_pgbus.testing import consume_stream
 from tests.streams.backoffs import HOUR, heard
 from tests.streams.producing import followed, lapse_ranges
 from tests.streams.races.backlogs import BOTH, a_backlog, claimed, handled
-from tests.streams.races.keyed import Around, Worker, _only_these, broken, seen, takes, two_workers, waiting  # noqa: F401
+from tests.streams.races.keyed import Around, Worker, broken, seen, takes, two_workers, waiting
 from tests.support.consumer_groups import as_module_level
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
@@ -28,7 +28,7 @@ from tests.support.ranges import a_group, a_stream
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("_only_these"), COMMITTED, pytest.mark.races]
 
 
 def a_worker_of(letters, func, *, limit=100, **options):

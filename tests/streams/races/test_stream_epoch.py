@@ -20,6 +20,7 @@ from tests.support.mutations import combined_mutations, fails_if, without
 from tests.support.queueing import COMMITTED
 from tests.support.ranges import Claimer, a_group, a_stream, empty_registries
 from tests.support.sessions import execute, sessions
+from tests.support.texts import replaced
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -221,7 +222,7 @@ def test_a_log_with_an_unsafe_definition_is_refused(damage: Callable[[str], str]
 
 
 def test_a_standby_is_refused(monkeypatch: pytest.MonkeyPatch):
-    stub = Statement(sql=sql.SESSION.sql.replace("pg_is_in_recovery()", "true"))
+    stub = Statement(sql=replaced(sql.SESSION.sql, "pg_is_in_recovery()", "true"))
     monkeypatch.setattr(sql, "SESSION", stub)
     with pytest.raises(ConsumeRefused, match="standby"):
         check_session()

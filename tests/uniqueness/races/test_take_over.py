@@ -33,13 +33,7 @@ from tests.support.constrained import (
     slots,
     unique,
 )
-from tests.support.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-    skipping_promotion_check,
-    started,
-    waits,
-)
+from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
 from tests.support.mutations import combined_mutations, fails_if, mutated_statement, resolve_statement, without
 from tests.support.queueing import (
     COMMITTED,
@@ -60,7 +54,7 @@ from tests.support.queueing import (
 )
 from tests.support.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.races]
+pytestmark = [pytest.mark.usefixtures("long_lock_timeout"), COMMITTED, pytest.mark.races]
 
 OLDER = SAME_OUTCOME, "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"

@@ -41,7 +41,7 @@ from tests.support.guards import outcome_of, run_without_blocking, started, wait
 from tests.support.mutations import fails_if, without, without_in_function
 from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.support.sessions import execute, sessions
-from tests.support.settlements import completer, dead_lettered, retry, success, superseded  # noqa: F401  (fixtures)
+from tests.support.settlements import dead_lettered, retry, success
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -501,8 +501,8 @@ def test_an_enqueue_that_meets_the_reaper_waits_and_wins():
 def test_a_key_is_freed_once_even_if_the_commit_reply_was_lost(
     outcome,
     place,
-    completer,  # noqa: F811
-    superseded,  # noqa: F811
+    completer,
+    superseded,
 ):
     """Meanwhile others hold the slot and the key; the repetition touches neither, and nobody is called superseded."""
     delivery = started(alone_and_one, "k", "s")

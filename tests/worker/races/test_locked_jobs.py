@@ -9,7 +9,6 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.support.constrained import enqueue, one
-from tests.support.consumer import worker  # noqa: F401  (a fixture)
 from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, requeue_expired, state
 from tests.support.running import a_worker
 from tests.support.sessions import sessions
@@ -22,7 +21,7 @@ def step_until(step, true):
     until(lambda: (step(), true())[1])
 
 
-def test_the_consumer_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
+def test_the_consumer_keeps_claiming_beside_a_locked_job(worker):
     doomed, other = put(2)
     w = worker(poll=60.0)
     w.settle()
@@ -38,7 +37,7 @@ def test_the_consumer_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
     assert state(doomed) == "discarded"
 
 
-def test_a_draining_consumer_retries_a_locked_job(worker):  # noqa: F811
+def test_a_draining_consumer_retries_a_locked_job(worker):
     spared, other = put(2)
     w = worker()
     w.settle()

@@ -1,0 +1,3 @@
+from tests.support.late_commits import clock
+
+__all__ = ["clock"]

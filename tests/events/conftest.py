@@ -1,0 +1,3 @@
+from tests.events.examples import nobody_subscribed
+
+__all__ = ["nobody_subscribed"]

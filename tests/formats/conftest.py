@@ -1,0 +1,3 @@
+from tests.tasks.writers import writer
+
+__all__ = ["writer"]

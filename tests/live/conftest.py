@@ -1,0 +1,3 @@
+from tests.streams.logs import declared
+
+__all__ = ["declared"]

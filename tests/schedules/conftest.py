@@ -1,0 +1,3 @@
+from tests.schedules.support import clock, empty_registry
+
+__all__ = ["clock", "empty_registry"]
