@@ -99,7 +99,7 @@ def assert_first_attempt_succeeds(id):
     assert (state(id), operations.find(id).attempts) == ("succeeded", 1)
 
 
-@pytest.mark.usefixtures("role")
+@pytest.mark.usefixtures("_only_declared_groups", "role")
 class TestConnectionLimit:
     @pytest.mark.parametrize("function", [plain, awaited, in_transaction])
     def test_a_job_waits_in_place_and_status_names_the_cause(self, function):
@@ -204,7 +204,7 @@ class TestConnectionLimit:
         assert "too many connections" in DeadLetter.objects.get().errors[0]["traceback"]
 
 
-@pytest.mark.usefixtures("role")
+@pytest.mark.usefixtures("_only_declared_groups", "role")
 @pytest.mark.parametrize(
     "options", [{}, {"transactional": True}, {"key": "one"}], ids=["plain", "transactional", "keyed"]
 )
@@ -261,7 +261,7 @@ def test_a_slow_connection_is_a_shortage_only_if_the_pool_is_full(pool, expected
     assert (announced, len(calls)) == (expected, 1)
 
 
-@pytest.mark.usefixtures("role")
+@pytest.mark.usefixtures("_only_declared_groups", "role")
 def test_a_job_waits_until_the_database_is_writable_again(configure):  # noqa: F811
     configure(CONN_MAX_AGE=None)
     with limited_worker(spare=10, threads=1):
@@ -272,7 +272,7 @@ def test_a_job_waits_until_the_database_is_writable_again(configure):  # noqa: F
         assert_first_attempt_succeeds(id)
 
 
-@pytest.mark.usefixtures("role")
+@pytest.mark.usefixtures("_only_declared_groups", "role")
 def test_the_idle_timeout_does_not_end_the_session_of_a_job():
     execute(f"ALTER ROLE {ROLE} SET idle_session_timeout = '1h'")
     bodies.put(lambda: calls.extend(execute("SHOW idle_session_timeout")))

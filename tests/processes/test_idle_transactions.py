@@ -36,7 +36,7 @@ BACKEND_STATE = "SELECT state FROM pg_stat_activity WHERE pid = %s"
 
 
 @pytest.fixture(autouse=True)
-def _streams(transactional_db, _nothing_is_remembered):
+def _streams(_nothing_is_remembered, transactional_db):
     for name in ("keyed", "routed", "atomic"):
         Stream(name).ensure()
 
