@@ -27,8 +27,8 @@ Celery's and kombu's words:
 `task_id` is always the id of an `AsyncResult`. The job has an id of its own. To report a task's end is to tell the result
 backend, which also counts it for a chord and calls errbacks.
 
-Code that relies on an internal of Celery or kombu says what it relies on. "Test:" then names the test in `tests/contrib/celery/`
-that fails if a new version behaves differently.
+Code that relies on an internal of Celery or kombu says what it relies on. "Test:" then names the test in
+`tests/contrib/celery/` that fails if a new version behaves differently.
 """
 
 # What a job requires of its worker. See `queues/requirements.py`.
