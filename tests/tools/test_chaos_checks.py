@@ -9,7 +9,7 @@ import pytest
 from tests.processes.support.harness import JOBS
 from tests.tools.chaos_records import ONE, TWO, at, claims, ends, enters, fault, records, red, returns, run
 from tools.chaos.checks import CHECKS, check
-from tools.chaos.records import Ending, Run, Sent, pauses, under_its_delivery
+from tools.chaos.records import Cancel, Ending, Run, Sent, pauses, under_its_delivery
 from tools.chaos.samples import Samples
 
 pytestmark = pytest.mark.release
@@ -115,14 +115,18 @@ def test_an_expired_lease_explains_a_second_run_and_needs_a_cause_itself():
 
 
 def test_two_jobs_of_a_key_must_not_overlap():
-    def books(second):
+    def books(second, cancels=()):
         return records(
+            cancels=list(cancels),
             sent={1: Sent("unique", "k"), 2: Sent("unique", "k")},
             moves={1: [enters(), claims(1), ends(4)], 2: [enters(second), claims(second + 1), ends(second + 2)]},
         )
 
     assert "two-alive" not in red(books(5))
     assert "two-alive" in red(books(3))
+    assert "two-alive" not in red(books(3, [Cancel(1, True, at(2))]))
+    assert "two-alive" in red(books(3, [Cancel(1, True, at(3.5))]))
+    assert "two-alive" in red(books(3, [Cancel(1, False, at(2))]))
 
 
 @pytest.mark.parametrize(("effects", "wrong"), [({1: 1}, False), ({}, True), ({1: 2}, True), ({1: 1, 5: 1}, True)])

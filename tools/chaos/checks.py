@@ -98,9 +98,13 @@ def two_alive(records: Records) -> Iterator[str]:
         ):
             ended = next((move.at for move in moves if move.place in {"archive", "dead"}), None)
             lives[sent.key].append((moves[0].at, ended, id))
+    cancelled = records.cancelled()
     for key, of_key in lives.items():
         of_key.sort(key=lambda life: life[0])
         for (_, ended, id), (began, _, other) in pairwise(of_key):
+            # A new job is parked behind a cancelled one that still runs. `two_holders()` checks their runs.
+            if id in cancelled and cancelled[id] <= began:
+                continue
             if ended is None or began < ended:
                 yield f"{key}: #{other} was enqueued at {began}, #{id} was there until {ended}"
 
