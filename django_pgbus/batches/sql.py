@@ -1,7 +1,7 @@
 """
 The SQL statements of batches. Each statement declares the tables whose rows it locks.
 
-Adding a job to a batch, or finishing one, inserts a row of counts, so it never waits for a lock. A locked batch is
+A job that joins a batch or ends inserts a row into `pgbus_batch_counts`, so it never waits for a lock. A locked batch is
 skipped by the code that finishes batches, sums those rows into the batch's row, or records deleted jobs as failed.
 Transactions that add jobs to an existing batch share a lock on it. They wait only for those short internal transactions.
 
@@ -42,6 +42,7 @@ FIND = Statement(
     """
 )
 
+# Record how many jobs have joined, succeeded or failed in each of these batches.
 COUNT = Statement(
     sql="""
     INSERT INTO pgbus_batch_counts (batch_id, added, succeeded, failed)
@@ -220,8 +221,9 @@ FIND_MISSING_MEMBERS = Statement(
     """
 )
 
-# The sweep passes the last `reached` as `after`, so that it does not read the index entries of deleted rows again. The
-# subquery hides the limit from the planner, which might otherwise read and sort all expired rows.
+# Delete batches that finished more than `age` ago. The sweep passes the last `reached` as `after`, so that it does not read
+# the index entries of deleted rows again. The subquery hides the limit from the planner, which might otherwise read and
+# sort all expired rows.
 PURGE = Statement(
     sql="""
     DELETE FROM pgbus_batches
@@ -302,7 +304,8 @@ PROGRESS = Statement(
 )
 
 # Count a batch's jobs in each state, up to a limit. The statement uses a single snapshot, so no job is counted twice. The
-# oldest jobs are read first, so the running ones are usually counted even if the limit is reached.
+# oldest jobs are read first, so the running ones are usually counted even if the limit is reached. `in_line` is the sum of
+# `ready` and `running`, which share one limit.
 MEMBER_COUNTS = Statement(
     sql="""
     SELECT line.number - line.running AS ready,
@@ -373,6 +376,7 @@ FIRST_MEMBERS = Statement(
     """
 )
 
+# `oldest` is the age in seconds of the oldest unfinished batch.
 COUNT_UNFINISHED = Statement(
     sql="""
     SELECT (

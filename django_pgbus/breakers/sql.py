@@ -13,15 +13,16 @@ queue as the probe. From the probe's claim, `next_at` is its start, and no other
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
 
-# The key of the rate limit for whose token the probe is parked, or NULL. No other job of that rate limit may become a probe,
-# because an older job would take the token. The value is also NULL if the probe's queue is paused, or once a token has gone
-# unused for 15 seconds, as when no worker serves that queue.
+# If the probe's task also has a rate limit, the probe may be parked until that limit lets it start. This is then the rate
+# limit's key, and otherwise NULL. Meanwhile no other job with that key may become a probe, because an older job would be
+# served first. So that a stuck probe does not hold up the others, the value is also NULL if the probe's queue is paused, or
+# if the limit has allowed a start for 15 seconds in vain, as when no worker serves that queue.
 _PACED_BY = f"""(
     SELECT probe.key FROM pgbus_blocked_executions AS probe
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
       AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
 )"""
-# If `at_most` is NULL, the current wait is the best known bound.
+# The longest wait between probes. If the row does not store it, the current wait is used, but at least one second.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
 _NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
 # The seconds for which the probe holds up other probes, provided that it still has its lease or waits for a rate limit.
@@ -71,7 +72,8 @@ LOCK_OR_CREATE = Statement(
     locks=("breakers",),
 )
 
-# The parameters are the fields of `state.State`. Only a failure knows the task's `at_most`, and passes it as `declared`.
+# The parameters are the fields of `state.State`. `declared` is the `at_most` in the task's code. It is passed only when a
+# failure is counted, and NULL keeps the stored value.
 SAVE = Statement(
     sql="""
     UPDATE pgbus_breakers
@@ -170,7 +172,8 @@ FORGIVE = Statement(
     locks=("delayed", "blocked_executions"),
 )
 
-# `key` is a rate limit's key here. The caller queues those of its waiting jobs that belong to an open breaker.
+# Lock the jobs that are parked for the rate limit `key`. The caller moves those that belong to its open breaker back to
+# their queues, so that a worker parks them for the breaker, where they can be chosen as the probe.
 LOCK_PACED = Statement(
     sql="""
     SELECT blocked.id, blocked.constraints::text AS constraints
@@ -243,7 +246,8 @@ DELETE_IDLE = Statement(
     locks=("breakers",),
 )
 
-# The open breakers among `keys`, or all if that is NULL. `probe_at` has passed if the wait has ended.
+# The open breakers among `keys`, or all if that is NULL. `probe_at` is when the next probe may start. That is now if a job
+# has already been moved to its queue to become the probe (`is_offered`).
 OPEN = Statement(
     sql=f"""
     SELECT key, name, CASE WHEN is_offered THEN statement_timestamp() ELSE next_at END AS probe_at,

@@ -41,7 +41,8 @@ CONNECTION_LIMITS = Statement(
     """
 )
 
-# Send a notification whose payload is the JSON array [kind, token], and return the id of the server process that sent it.
+# Send a test notification, to check that a listener gets it. The payload is the JSON array [kind, token], and `backend` is
+# the id of the server process that sent it.
 NOTIFY = Statement(
     sql="""
     SELECT pg_backend_pid() AS backend,

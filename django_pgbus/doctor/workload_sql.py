@@ -7,8 +7,8 @@ from django_pgbus.queues.fragments import PAUSED
 #
 # `in_line` and `later` find the queue names in the tables of ready and of delayed jobs. Each is a loose index scan: it jumps
 # from one name to the next until that is NULL, and so takes one step per queue however many jobs it has.
-# The step `counted` then counts each queue's ready or running jobs, and its delayed jobs that are due. It stops counting at
-# the parameter of the same name, and its ORDER BY clauses match the indexes.
+# `counted` then counts each queue's ready or running jobs, and its delayed jobs that are due, up to the parameter
+# `counted`. Its ORDER BY clauses do not affect the result: they make PostgreSQL read an index and stop at that limit.
 # `paused_until` is NULL for a pause that lasts until someone resumes the queue.
 BACKLOGS = Statement(
     sql=f"""

@@ -159,8 +159,9 @@ PURGE = Statement(
 
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
 
-# Sum the runs in a time window, either overall, by task or by queue. A column that is not grouped by is returned as ''. The
-# start of the window is aligned to a multiple of its step length, so that it covers the same runs as `SERIES`.
+# Sum the runs in a time window, either overall, by task or by queue. A column that is not grouped by is returned as '', and
+# '' for the parameter `task` or `queue` selects all. The window starts at a multiple of `step`, so that these sums cover
+# the same runs as the chart that `SERIES` returns.
 GROUPED = Statement(
     sql="""
     SELECT CASE WHEN %(by_task)s::boolean THEN counted.task ELSE '' END AS task,
@@ -351,11 +352,11 @@ def _per_second(column: str) -> str:
                END, 0)::float8"""
 
 
-# Compute each queue's runs and successes per second, from the raw rows of the last minute (`is_current`).
-# `_per_second()` measures a busy queue over ten seconds, so its rate is 0 ten seconds after its last run. That would be
-# wrong for `succeeded`, which is shown as "finished per minute", so the CASE then uses the whole minute.
-# `failing` is true if a run has failed, and none has succeeded since then or in the last minute. It looks back five
-# minutes, because the pauses between retries grow.
+# Compute each queue's runs and successes per second, from the raw rows of the last minute (`is_current`). A busy queue is
+# measured over the last ten seconds, so `runs` drops to 0 ten seconds after its last run. `succeeded` is shown as "finished
+# per minute" and must not drop that soon, so after ten idle seconds it is measured over the whole minute. `failing` is true
+# if a run has failed in the last five minutes, and none has succeeded since then or in the last minute. It looks back that
+# far because the pauses between retries grow.
 PACES = Statement(
     sql=f"""
     SELECT queue,

@@ -26,7 +26,8 @@ READ = Statement(
     """
 )
 
-# Deletes the log of each given run, and those of its job's other runs except the first one and the `latest` ones.
+# Run before STORE. Deletes what each given run has stored so far, which STORE replaces. It also limits the logs of the
+# job's other runs: only that of the first run and the `latest` newest ones stay.
 MAKE_ROOM = Statement(
     sql="""
     DELETE FROM pgbus_job_logs

@@ -53,7 +53,7 @@ class Scheduler(ConnectedLoop):
         self._next_sync = 0.0
         self._next_clock_check = math.inf  # The first check follows the first connection.
         self._next_full_clock_check = 0.0
-        self._may_roll_back_at = 0.0  # from when it may overwrite the schedules of newer code that has stopped
+        self._may_roll_back_at = 0.0  # Until then, it keeps newer code's schedules even if that code seems stopped.
 
         self._has_connected = False
         self._previous_database_time: datetime | None = None
@@ -150,8 +150,9 @@ class Scheduler(ConnectedLoop):
         if due_at is not None and due_at <= self._burst_began and self._fire(self._burst_began):
             return 0.0
         if self._version.awaits_roll_back:
-            # This code cannot roll back a schedule yet, because newer code counts as running for one lease after
-            # PostgreSQL's start. Wait for that: if the database starts anew for each burst, no burst would ever fire it.
+            # This code is older than the code that last defined a schedule, and may replace that definition only once the
+            # newer code has stopped. Any code counts as running for one lease after PostgreSQL's start, so wait that long.
+            # Otherwise, if the database is started anew for each burst, the schedule would never fire.
             return self._next_sync - time.monotonic()
         self._end_burst()
         return 0.0

@@ -223,8 +223,8 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 def _lock_existing(name: str) -> StoredSchedule:
     stored = store.lock(stored_name(name))
     if stored is None:
-        # The row of a renamed task keeps its first name. `stored_name()` finds that only if this process has imported
-        # the task, so look it up in the recorded releases too.
+        # The schedule of a renamed task stays stored under its first name. `stored_name()` knows that name only if this
+        # process has imported the task, so also look among the names that deployed code has recorded in the database.
         first_name = first_names.view().identity(SCHEDULES.name, name).first_name
         stored = store.lock(first_name or name)
     if stored is None:

@@ -11,6 +11,8 @@ Some columns need explaining:
     declared_by   a JSON array of the code versions that declare the row, or NULL if it was created at run time
     fingerprint   a code version: the hash of the @recurring schedules in one worker's code
 
+A slot is one of the times at which a schedule is meant to run.
+
 The jobs of a schedule with overlap="skip" are tracked in `pgbus_schedule_jobs`, so that a slot is skipped while one of
 them is unfinished.
 """
@@ -67,8 +69,8 @@ LOCK_DUE = Statement(
     locks=("schedules",),
 )
 
-# Store the next run time of schedules that the caller has locked. NULL in `slot`, `job_id` and `skips` keeps the stored
-# value.
+# Move schedules that the caller has locked and fired to their next slot, and clear their error. Slots are given in
+# microseconds. NULL in `slot`, `job_id` or `skips` keeps the stored value, as when no job was enqueued.
 ADVANCE = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -113,9 +115,10 @@ _EARLIER_JOBS = " UNION ALL".join(
     map(_JOBS_BEFORE_LAST.format, ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_dead_letters"))
 )
 
-# A schedule's last job has no row in pgbus_schedule_jobs if, for example, the schedule allowed overlaps then. Track that
-# job and the schedule's earlier ones. A job does not store its schedule, so those are recognised by their task, and by a
-# payload that has a slot and the schedule's arguments. Another schedule may match too, so a job that is tracked is left out.
+# Start tracking the jobs of schedules whose last job is not tracked, for example because they allowed overlaps when it was
+# enqueued. This tracks that job and the schedule's earlier ones. A job does not store its schedule, so the earlier ones are
+# recognised by their task, and by a payload that has a slot and the schedule's arguments. A job that is already tracked is
+# left out, because it may belong to another schedule with the same task and arguments.
 ADOPT_JOBS = Statement(
     sql=f"""
     WITH untracked AS MATERIALIZED (
@@ -251,8 +254,9 @@ REWIND = Statement(
     again=("schedules",),
 )
 
-# Cut back to one lease the versions that a wrong clock has renewed far ahead. They would outlive their workers, so their
-# schedules would not be marked as removed. `margin` spares a version whose workers merely use a longer lease.
+# A code version that was renewed while the clock was ahead expires far in the future. It would count as running long after
+# its workers have stopped, so its schedules would not be marked as removed. Make it expire one lease from now. `margin`
+# spares a version whose workers merely use a longer lease.
 SHORTEN_VERSIONS = Statement(
     sql="""
     UPDATE pgbus_schedule_versions
@@ -410,9 +414,10 @@ RENEW_VERSION = Statement(
     locks=("schedule_versions",),
 )
 
-# Compare the versions that declare a schedule with this worker's, which must not overwrite the definition of a newer version
-# that is alive. Workers cannot renew a version while PostgreSQL is down. So for one lease after a restart, a version from
-# before the restart `is_alive` even if it has expired. The caller tells that case by `is_renewed`, and checks again later.
+# Compare the code versions that declare a schedule with this worker's version. The worker must not overwrite the definition
+# of a version that `is_newer` and `is_alive`. Workers cannot renew their version while PostgreSQL is down. So for one lease
+# after PostgreSQL has started, a version from before the start counts as alive even if it has expired. `is_renewed` is
+# false in that case, which tells the caller to check again later.
 VERSIONS = Statement(
     sql="""
     SELECT version.fingerprint,
@@ -427,8 +432,9 @@ VERSIONS = Statement(
     """
 )
 
-# Add a version to `declared_by` of the schedules whose definition it shares, and drop deleted versions from that list.
-# A running worker declares them, so they are not removed. Their error is cleared, and the failed slot is due again.
+# Add this worker's version to `declared_by` of the schedules that its code defines exactly as they are stored, and drop
+# deleted versions from that list. A running worker now declares these schedules, so their mark as removed is cleared. So is
+# any error, which makes the slot that failed due again.
 #
 # The caller has compared the definitions without a lock, and `seen` is the `declared_by` that it read. Whoever changes a
 # definition also replaces `declared_by`, so a row in which that column differs is left alone.
@@ -627,6 +633,7 @@ LATE = Statement(
     """
 )
 
+# The tasks of the unpaused schedules that were created at run time, each with its number of schedules and one's name.
 RUN_TIME_TASKS = Statement(
     sql="""
     SELECT seen.task, min(seen.name) AS name, count(*) AS number

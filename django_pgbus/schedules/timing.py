@@ -208,7 +208,7 @@ def parse_timing(cron: object = None, every: object = None, timezone: object = N
 
 
 def _refuse_ignored_zone(every: timedelta, zone: str) -> None:
-    """Refuse an interval that would start at the zone's midnight if it counted from there, but counts from UTC's."""
+    """Refuse a time zone that the user expects to shift the run times, as with a daily interval. Intervals ignore it."""
     fits_days = not DAY % every or not every % DAY
     offsets = (datetime(datetime.now(UTC).year, month, 1, tzinfo=ZoneInfo(zone)).utcoffset() for month in (1, 7))
     if fits_days and any(offset and offset % every for offset in offsets):

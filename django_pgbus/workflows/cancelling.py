@@ -118,7 +118,7 @@ def withdraw_on_cancel(name: str) -> None:
 async def awithdraw_on_cancel(name: str) -> None:
     """See withdraw_on_cancel()."""
 
-    def awithdraw_on_cancel() -> None:  # `in_thread` would take `name` for the name of this call's step.
+    def awithdraw_on_cancel() -> None:  # Passed to `in_thread`, `name` would be taken for a new step's name.
         withdraw_on_cancel(name)
 
     if current_step.get() is None:

@@ -99,7 +99,8 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
     A parent that is a dead letter itself needs its children, unless it is abandoned too.
     """
     ancestor_of: dict[int, int] = {}
-    # Each pass climbs one level. This maps each dead letter of that level to those of `ids` that share its fate.
+    # Each pass goes up one generation. `dependants` maps each dead letter of that generation to those of `ids` that are
+    # abandoned if it is: at first itself, and then its descendants.
     dependants = {id: [id] for id in ids}
     while dependants:
         of_dead_parents: dict[int, list[int]] = {}
@@ -127,8 +128,9 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     wait for them, so its own keys count too.
     """
     run_is_ordered = ORDERED in parse_or_empty(run.constraints).requires
-    # A waiting workflow keeps only a uniqueness key or an ordered slot. If `run` is ordered, every rule is checked,
-    # because its slot also blocks a job whose limit has the same key and is not ordered.
+    # A waiting workflow releases its ordinary concurrency slot, so only uniqueness keys and ordered keys can block its
+    # children. If `run` is ordered, all keys of the new jobs are checked, because its slot also blocks a job that has the
+    # same key and is not ordered.
     task_by_lock = {
         (rule.waits_for, rule.key): task
         for task, constraints in jobs

@@ -5,7 +5,8 @@ A gather is a row of `pgbus_steps` whose `batch_id` names the batch of its child
 the JSON object that `gathering.py` describes. That lists the children's ids too, because a redriven job (a retried
 dead letter) has left its batch.
 
-Batch ids are compared with BETWEEN only to steer the planner, as `batches/sql.py` explains.
+`batch_id BETWEEN x AND x` means `batch_id = x`, and keeps the planner on the (batch_id, id) index. `OFFSET 0` keeps it
+from merging a subquery into the query around it, so that the subquery stays a lookup by index.
 """
 
 from django_pgbus.postgres import Statement
@@ -36,7 +37,7 @@ LOCK_DEAD_CHILDREN = Statement(
     locks=("dead_letters",),
 )
 
-# Without the order, the planner would scan the table for the members of a large batch.
+# Selects the first `limit` members of a batch. Without the ORDER BY, the planner would scan the table for a large batch.
 _FIRST_MEMBERS = (
     "WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint ORDER BY batch_id, id LIMIT %(limit)s::int"
 )
@@ -128,7 +129,8 @@ OF_PARENTS = Statement(
     """
 )
 
-# OFFSET 0 makes PostgreSQL find the steps first, and look up only their jobs in the archive.
+# Finds the discarded workflows whose children form one of these batches. OFFSET 0 makes PostgreSQL find the steps first,
+# and look up only their jobs in the archive.
 DISCARDED_PARENTS = Statement(
     sql="""
     SELECT DISTINCT step.job_id
@@ -184,8 +186,9 @@ PARENTS = Statement(
     ), member AS MATERIALIZED (
         SELECT id, batch_id FROM job WHERE batch_id IS NOT NULL
         UNION
-        -- A redriven job has no batch id, so look for it in the lists of the gathers that have not succeeded, which are
-        -- read at most once. Its gather has a lower batch id than its own id, since both come from one sequence.
+        -- A redriven job has lost its batch id, so search for its id in the values of the gathers that have not succeeded.
+        -- Batches and jobs take their ids from one sequence, so only a batch with a lower id can be the job's. If no job
+        -- may be redriven, that bound is NULL and no gather is read.
         SELECT listed.id::bigint, step.batch_id
         FROM pgbus_steps AS step
         CROSS JOIN LATERAL (
@@ -208,7 +211,7 @@ PARENTS = Statement(
                        OR (SELECT leased_until IS NOT NULL AND delivery = step.delivery
                            FROM pgbus_messages
                            WHERE id = step.job_id)
-                       -- A later step has begun, although the stored value has no "final".
+                       -- The workflow has caught the failure, because it has begun a step since.
                        OR (SELECT max(started_at) FROM pgbus_steps WHERE job_id = step.job_id) > step.finished_at
                    ) THEN 'moved on'
                    WHEN (SELECT true FROM pgbus_dead_letters WHERE id = step.job_id) THEN 'dead'
@@ -238,8 +241,8 @@ PARENTS_OF_ENDED = Statement(
     """
 )
 
-# Finds the holders of the keys that new children need. `message_id` is the holder, a job or a batch. If it waits for
-# those children, they could never run, so gather() refuses them.
+# Finds who holds the uniqueness and concurrency keys that new children need. `message_id` is the id of that job or batch.
+# If the holder is itself waiting for the children, as their parent is, they could never run, so gather() refuses them.
 #
 # A workflow that waits keeps its uniqueness key, and its slot if it is an ordered job. It releases an ordinary slot and
 # a `while_executing` key, so those are left out.
@@ -259,8 +262,8 @@ KEY_HOLDERS = Statement(
 
 # --- The statements of chains -------------------------------------------------------------------------------
 
-# Archives next links as discarded if the link before them succeeded despite a cancel request. SUCCEED, which ran earlier
-# in this transaction, writes a note only in that case.
+# Stops the chains whose current link (`previous`) has succeeded despite a cancel request: the next link is archived as
+# discarded. This transaction has already archived `previous`, and a job that succeeded has a `note` only in that case.
 STOP_CANCELLED = Statement(
     sql="""
     INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, batch_id, outcome)
@@ -290,8 +293,9 @@ STORED_LINKS = Statement(
     """
 )
 
-# Follows at most `limit` restarts from each job. Returns the furthest job reached, and no row for a job that has not
-# restarted. If a row has used up the limit, its series may go on.
+# A workflow that calls restart() ends, and continues as a new job. This follows at most `limit` such restarts from each
+# job, and returns the furthest job reached. A job that has not restarted has no row. If `restarts` equals the limit, more
+# may follow.
 FOLLOW_RESTARTS = Statement(
     sql=f"""
     WITH RECURSIVE series (start, id, restarts) AS (

@@ -3,6 +3,8 @@ The statements for compensations, the jobs that `on_cancel()` registers.
 
 Each has a row in `pgbus_compensations` and a step in `pgbus_steps`, both under the workflow's `job_id` and the step's
 `name`. The step's JSON value shows what became of the job.
+
+`job_id = ANY (ARRAY[x])` means `job_id = x`. It rules out merge and hash joins, which could read a whole index or table.
 """
 
 from django_pgbus.postgres import Statement
@@ -104,6 +106,7 @@ SETTLE = Statement(
     locks=("compensations", "steps"),
 )
 
+# One page of the workflows that have compensations, for the sweep. A workflow appears once for each of them.
 NEXT_JOBS = Statement(
     sql="""
     SELECT job_id

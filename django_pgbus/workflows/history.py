@@ -170,7 +170,8 @@ class History:
             self._ended.add(name)
             self._last_progress_at = self._last_outcome_at = time.monotonic()
             self._last_outcome_thread = threading.get_ident()
-            # A new error has no stored time. It shares that of the outcome before it, and follows it by the counter.
+            # A turn is (timestamp, counter). A new error has no stored time, so it takes the timestamp of the outcome
+            # before it, and a higher counter.
             timestamp, errors = max(self._current_turn, turn or self._current_turn)
             self._current_turn = (timestamp, errors + 1 if is_new_error else errors)
             self._changed.notify_all()
@@ -212,7 +213,8 @@ class History:
     def _waits_for_late_step(
         self, event: _Event, may_call_a_step: Callable[[], bool], only_awaits_locks: Callable[[], bool]
     ) -> bool:
-        # The code may take as long as it first did to get here, and each step that it reaches restarts the count.
+        # The step is expected once this run has lasted as long as the code first took to reach it. Whenever another step
+        # begins or ends, the replay is making progress, so the lateness is counted from then.
         late_by = time.monotonic() - max(self._started_at + event.seconds_into_job, self._last_progress_at)
         if not may_call_a_step():
             return False

@@ -145,8 +145,8 @@ class _Loop:
         """
         Raise WorkflowError if the remaining rows need more steps than the job has left.
 
-        They are counted at a run's first chunk if the stored total suggests that they do, since `size` may be new. They are
-        also counted at the last step that the job is allowed, since rows may be new.
+        Counting is slow, so it is done in two cases only. One is a run's first chunk, if the stored total looks too large:
+        a deploy may have lowered `size`. The other is the job's last allowed step: rows may have been added.
         """
         steps = self.run.steps_left + 1  # including the running one
         may_exceed = steps == 1 or (not self.has_checked_limit and self.total_rows - self.rows_done > steps * self.size)

@@ -106,7 +106,7 @@ def note_tenant(job: int, key: str, tenant: str | None) -> None:
 
 def waiting_tenant(job: int, key: str) -> str | None:
     """Return the tenant that `note_tenant()` has stored, or None."""
-    if not tenant_keys.owner(tenant=None):  # The project has no tenants, or else the owner would be the public schema.
+    if not tenant_keys.owner(tenant=None):  # Only in a project without tenants is there no owner at all.
         return None
     tenant: str | None = mailbox_sql.WAITING_TENANT.row(job=job, key=key).tenant
     return tenant

@@ -81,5 +81,5 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
 def _row_name(name: str) -> str:
     suffix = " (next attempt)"
     if len(name) + len(suffix) > MAX_NAME_LENGTH:
-        name = hashlib.sha256(name.encode()).hexdigest()  # A shortened name could show part of a secret.
+        name = hashlib.sha256(name.encode()).hexdigest()  # A truncated secret would no longer be found and masked.
     return name + suffix

@@ -57,7 +57,8 @@ FAST_POLL_SECONDS: Final = 0.001
 SETTLE_ITERATIONS: Final = 12
 # How often a run that is still busy looks for the messages of its pending waits. It also looks after each step.
 MAILBOX_POLL_SECONDS: Final = 0.5
-# Of two waits that became ready before the run began, the first gets its lead to work alone, up to this limit.
+# If two waits became ready before the run began, the second stays pending for as long as it was behind the first, up to
+# this limit.
 MAX_LEAD_SECONDS: Final = 60.0
 # How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError, unless
 # the code is unchanged and other work may yet lead to the cancellation.
@@ -150,7 +151,8 @@ class Scheduler:
     """The async calls that one run makes in one event loop."""
 
     def __init__(self, run: WorkflowRun) -> None:
-        # This reports private names that asyncio has dropped. Each use has a fallback, which must not be silent.
+        # The scheduler reads private names of asyncio, with a fallback for each. This reports any that are missing, so that
+        # a fallback is never used silently.
         internals.has(*internals.ASYNCIO)
         self._run = run
         self._main_task = main_task.get()  # None if a sync job has started this event loop
@@ -205,7 +207,8 @@ class Scheduler:
     async def _outcome_in_turn(self, call: AsyncCall, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
         run = self._run
         if call.task.cancelling() or self._has_concurrent_calls() or run.failures:
-            # Let an error that nothing catches end the run before this step begins, which would store it for good.
+            # Beginning a step stores the errors that other steps have raised. Let the other tasks run first, so that an
+            # error which nothing catches ends the run instead, and the retry calls its step again.
             await call.pause(_let_tasks_react())
         call.seen_failures = self._seen_failures()
         call.must_yield = call.may_wait and not self._is_alone(call)
@@ -283,7 +286,7 @@ class Scheduler:
                 late_by = time.monotonic() - expected_at
                 steps_are_idle = not (self._active or self._is_outcome_on_its_way)
                 if call.cancelled is None and steps_are_idle and not self._working_tasks():
-                    # No work is left that could cancel the call, so only a timer can, which need not be sat through.
+                    # No work is left that could cancel the call, so only a timeout can. Make that expire now.
                     self._expire_next_timeout(within=after)
                 elif (
                     may_not_recur
@@ -293,8 +296,8 @@ class Scheduler:
                 ):
                     break  # The tasks that still work may be endless.
                 elif not run.is_over and (may_not_recur or run.history.keeps_waiting_or_halts(call.name, late_by)):
-                    # The other work may yet raise that error again. And if the workflow's code is unchanged, going on
-                    # without the cancellation could take another branch.
+                    # Keep waiting in two cases. If an unstored error caused the cancellation, the other work may yet raise
+                    # it again. If the workflow's code is unchanged, going on uncancelled could take another branch.
                     extended_at = time.monotonic()
         finally:
             self._awaiting_cancellation.discard(call)
@@ -475,7 +478,8 @@ class Scheduler:
         """
         if self._run.is_over:
             return False
-        # A wait that did not have to yield has already tried to end, so an idle run need not look for its message again.
+        # A wait without `must_yield` has already looked for its message and found none. If all waits are like that and the
+        # run has no other work, it can be suspended without another look.
         if not any(call.must_yield for call in self._pending) and not self._is_busy():
             return False
 
@@ -509,7 +513,7 @@ class Scheduler:
         lead = min(ready_at[first] - self._last_choice.ready_at, MAX_LEAD_SECONDS)
         if now - self._last_choice.chosen_at < lead and max(ready_at.values()) < self._started_at:
             return True
-        # A new outcome comes after all stored ones.
+        # The wait's outcome would be new, so the replay must first hand out all stored outcomes.
         return not self._is_next(first, self._run.history.last_turn())
 
     async def _look_for_messages(self) -> None:
@@ -615,7 +619,9 @@ class Scheduler:
         run = self._run
         # A call that is pending only until the job's code is unwound has no `awaited`, and must not wake the job.
         waits = [(call.due_at - time.monotonic(), call.awaited) for call in self._pending if call.awaited]
-        if self._working_tasks():  # They have had their time. An extra sleep gives them another run.
+        if (
+            self._working_tasks()
+        ):  # The run waits no longer for these tasks. An extra sleep wakes the job to retry them.
             run.suspended_with_working_tasks = True
             delay = patience.after(run.unfinished_task_runs, patience.DELAYS)
             waits.append((delay, AwaitedStep(step=patience.UNFINISHED_STEP)))

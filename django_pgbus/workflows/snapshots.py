@@ -56,7 +56,8 @@ _SCALARS: Final = (type(None), bool, int, float, str, UUID, Decimal, date, datet
 # The built-in classes whose state can be read and restored. A subclass comes before its base.
 _BASES: Final = (OrderedDict, dict, list, tuple, set, frozenset, str, int, float, SimpleNamespace, object)
 _IMMUTABLE_TYPE: Final = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which classes written in C have
-# Objects with these attribute names hold credentials and pools. `obj` is the subject of an AttributeError.
+# An object under one of these attribute names is not stored, because it may hold credentials or connections. `obj` is the
+# object on which an AttributeError occurred, which can be anything.
 _CLIENT: Final = re.compile(r"_*(client|conn|connection|obj|pool|request[eo]r|session)")
 # A request carries credentials, so an object with one of these names keeps only the attributes `method` and `url`. This
 # does not filter the items of a dict or list.
@@ -191,7 +192,8 @@ class Snapshot:
             return self._unstored(value, "its type cannot be stored")
         if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes_left:
             return self._unstored(value, "the error is too large")
-        # An HTTP request carries credentials, so of its attributes only the method and URL are stored. A tuple has no names.
+        # Of an HTTP request, only the attributes `method` and `url` are stored, because the rest carries credentials. A
+        # tuple's items cannot be picked by name, so none of it is stored.
         if is_request and base is tuple:
             return self._unstored(value, "it may hold a secret")
         with self._inside(value):

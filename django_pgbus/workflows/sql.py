@@ -18,6 +18,7 @@ LOAD = Statement(
       AND (%(name)s::text IS NULL OR name = %(name)s::text)
     """
 )
+# LOAD for a job that may be a debounced call. A last column says whether another job has replaced it.
 LOAD_OF_CALL = Statement(sql=with_merge_flag(LOAD.sql))
 
 # Stores a step if the run still holds its job. Returns no row if it does not, and a NULL `number` if the step had
@@ -99,8 +100,9 @@ FENCE = Statement(
     locks=("messages",),
 )
 
-# Records that a step was cancelled `after` seconds into the job's run, but finished. A finished step has no other use
-# for `due_at` and `key`, so they hold that time and the cause.
+# Records that a step finished although its asyncio task was cancelled, `after` seconds into the job's run. A finished step
+# has no other use for `due_at` and `key`, so `due_at` stores `after` as an offset from the step's start, and `key` stores
+# the cause.
 NOTE_CANCELLATION = Statement(
     sql="""
     UPDATE pgbus_steps
@@ -111,8 +113,8 @@ NOTE_CANCELLATION = Statement(
     locks=("steps",),
 )
 
-# Deletes waiting and failed steps, such as a count of attempts that is over, or a cancellation that a replay cannot repeat.
-# A finished step must not run again, so it keeps its value and loses only what NOTE_CANCELLATION has written.
+# Deletes the named steps if they are waiting or failed, so that the next run begins them afresh. A finished step must not
+# run again, so it keeps its row and value. It loses only the record of its cancellation, which is in `due_at` and `key`.
 FORGET = Statement(
     sql="""
     WITH finished AS (
@@ -188,7 +190,8 @@ JOBS_WITH_STEPS = Statement(
     """
 )
 
-# Searches backwards, because the oldest index entries are those of purged rows.
+# Whether a table has an expired row. max() searches the index backwards, because its oldest entries are those of rows that
+# have already been purged.
 _ANY_EXPIRED = "(SELECT max(expires_at) FROM {} WHERE expires_at <= statement_timestamp()) IS NOT NULL"
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.

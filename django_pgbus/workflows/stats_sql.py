@@ -2,7 +2,8 @@
 The read-only statements behind `stats.py`, whose classes describe the columns.
 
 Each reads a bounded number of rows, such as `most` steps of one job. A step's position counts from 1, in the order in
-which the job's steps started. `OFFSET 0` keeps a subquery a lookup for each row.
+which the job's steps started. `OFFSET 0` keeps the planner from turning a subquery into a join, so that it stays one index
+lookup for each row. `IS TRUE` keeps the planner from choosing an index for a condition.
 """
 
 from django_pgbus.postgres import Statement
@@ -11,7 +12,8 @@ from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
 # Reads a page of `limit` steps from position `start`, or the last page if there is no such step. It adds the first
 # `limit` steps that the job is suspended in.
 #
-# octet_length() does not read a value from TOAST, so a large value costs only if it is returned.
+# A value is returned if it has at most `max_bytes`, or if its step is the one at `start`. octet_length() gets the size
+# without reading the value, so the other values cost nothing.
 #
 # A gather's value is never returned: a child's result may contain secrets that only the child's task declares.
 PAGE = Statement(
@@ -88,6 +90,7 @@ VALUES_BY_NAME = Statement(
 
 _KIND = "(SELECT step.kind FROM pgbus_steps AS step WHERE step.job_id = wait.job_id AND step.name = wait.step)"
 
+# The kind of step, such as 'sleep', in which each of these jobs is suspended. A job that is not suspended has no row.
 WAITING_KINDS = Statement(
     sql=f"""
     SELECT wait.job_id, {_KIND} AS kind
@@ -101,9 +104,9 @@ PARENT = Statement(sql="SELECT job_id FROM pgbus_steps WHERE batch_id = %(batch)
 
 # Counts suspended jobs by the kind of their step, and unread messages.
 #
-# It reads the newest `limit` + 1 waits. One whose job is no longer asleep gets no kind, so it is in none of the three
-# counts. It reads as many messages, starting with those that expire first. Keys that start with `reserved` are not
-# users' messages, but wake the parents of gathers.
+# It reads at most `limit` + 1 waits, newest first, and as many messages, soonest expiry first. A wait whose job has already
+# woken gets no kind, and so counts only in `waits`. Keys that start with `reserved` are internal: their messages wake the
+# parents of gathers. A message `is_expiring` in the last tenth of its lifetime.
 COUNTS = Statement(
     sql=f"""
     WITH waits AS MATERIALIZED (
@@ -135,8 +138,10 @@ COUNTS = Statement(
 
 # Counts what cancelling these jobs would cut short (see `stats.AtStake`).
 #
-# A dead letter is no member here, because its batch has already counted it. Only a payload tells whether links follow a
-# job, so payloads are read until their stored sizes add up to `max_bytes`. The other jobs are marked `unread`.
+# `workflows` counts the jobs that have steps but no compensation, `compensated` those that have a compensation, `members`
+# those in a batch, and `links` those that a next link of a chain follows. A dead letter does not count as a member, because
+# its batch has already counted it as failed. Only a job's payload shows a next link, so payloads are searched until their
+# stored sizes add up to `max_bytes`. `partial` says that some were left unread.
 AT_STAKE = Statement(
     sql="""
     WITH job AS MATERIALIZED (
@@ -167,7 +172,8 @@ AT_STAKE = Statement(
     """
 )
 
-# Counts the parked descendants of these jobs, which cancelling them would cancel too, in one queue or, for NULL, in all.
+# Counts the parked descendants of these jobs, which would be cancelled with them. `queue` limits the count to one queue,
+# unless it is NULL.
 #
 # The count is a lower bound if the walk through their gathers reaches `limit` jobs. There is no ORDER BY, because it
 # would keep PostgreSQL from stopping there.

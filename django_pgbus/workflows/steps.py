@@ -128,8 +128,9 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
                 if inspect.iscoroutine(value):
                     coroutines.append(value)
                     if (call := current_call.get()) and call.cancelled is not None:
-                        # If the worker has stopped the job, astep() has not waited for this thread. Its `finally` may
-                        # then have run before the coroutine was in the list.
+                        # The step is cancelled, so nothing will await this coroutine. astep() closes those in the list, but
+                        # if the worker has stopped the job, astep() may already have returned without waiting for this
+                        # thread.
                         value.close()
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:

@@ -66,7 +66,7 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
     """
     registry.autodiscover()
     schedules_in_code = registry.registry.definitions()
-    # Only the schedules that workers fire from `beat_schedule` are sent through Celery.
+    # A schedule has a sender only if it is an entry of `beat_schedule`, which workers fire by sending it through Celery.
     fired_tasks = {other.name: other.target.path for other in schedules_in_code if other.target.sender()}
     if for_code:
         schedules_in_code = [other for other in schedules_in_code if other.name not in fired_tasks]
