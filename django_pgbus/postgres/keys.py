@@ -30,7 +30,7 @@ def key_problem(key: object) -> str | None:
 
 
 def length_problem(key: str) -> str | None:
-    """Like `key_problem()`, but test only the length. A key may spell out all arguments of a job, with escapes."""
+    """Return why a key is too long, or None. The limit grows with that of payloads, as a key may quote all arguments."""
     if len(key) <= MAX_KEY_CHARACTERS:
         return None
     limit = max(MAX_KEY_CHARACTERS, 4 * get_settings().MAX_PAYLOAD_BYTES)

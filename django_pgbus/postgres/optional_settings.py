@@ -14,8 +14,11 @@ from psycopg.rows import dict_row
 from django_pgbus.postgres.statement import Statement
 
 # Apply `settings`, a JSON object of names and values, to the session. A setting that the project has configured stays as
-# it is, unless it is named in `overriding`. Only `source` tells that, because an unset `tcp_*` setting shows the system's
-# default. `pid` is the process id that the client was told at login. A pooler makes that up, and then nothing is set.
+# it is, unless it is named in `overriding`. The statement tests `source` and not the value, because a `tcp_*` setting that
+# nobody has configured still shows a value: the operating system's.
+#
+# `pid` is the process id that the client was told at login. A pooler makes that up, so nothing is set behind one.
+# `count()` makes the statement return one row even then.
 APPLY = Statement(
     sql="""
     SELECT pg_backend_pid() = %(pid)s::bigint AS is_direct,

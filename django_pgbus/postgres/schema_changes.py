@@ -46,6 +46,9 @@ TIMEOUTS: Final = """
 SET_TIMEOUT: Final = "SELECT set_config(%s::text, %s::text, %s::boolean)"
 # List the oldest transactions that have locked one of the named tables, or the table of a named index. A concurrent index
 # build also waits for every older snapshot in the database. A prepared transaction has no pid. Each row is a `_Blocker`.
+#
+# Vacuum takes ShareUpdateExclusiveLock, so that mode marks a blocker that may be an autovacuum. `IS DISTINCT FROM` leaves
+# out this session but keeps the prepared transactions, whose pid is NULL.
 BLOCKERS: Final = """
     WITH wanted AS (
         SELECT DISTINCT coalesce(pg_index.indrelid, pg_class.oid) AS relation

@@ -13,9 +13,11 @@ SET_LOCK_TIMEOUT = Statement(
     """
 )
 
-# Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one.
+# Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one (0
+# means no timeout). `before` and `jit` are the previous values, for `RESTORE_STATEMENT_TIME`.
+#
 # Also turn JIT off. If one consumer group has a large backlog, the planner expects as many rows for every group, and
-# compiles a query for longer than it takes to run. `before` and `jit` are the previous values.
+# compiling the query would take longer than running it.
 LIMIT_STATEMENT_TIME = Statement(
     sql="""
     SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
@@ -39,6 +41,9 @@ RESTORE_STATEMENT_TIME = Statement(
 #
 # The target is `highest`. No row is returned if the sequence has reached it, or if the role lacks USAGE. The number 20620
 # is only the seed of the hash that turns the sequence's name into the key of the advisory lock.
+#
+# The first CASE tests the privilege before pg_sequence_last_value() can raise an error for the lack of it. MATERIALIZED
+# ensures that the lock is tried, and the gap measured, only once.
 ADVANCE = Statement(
     sql="""
     WITH behind AS MATERIALIZED (
@@ -81,6 +86,8 @@ ESTIMATE = Statement(
 # List the table privileges that every worker needs and that the current role lacks. pgbus_doctor checks all other
 # privileges. Row-level security without a policy for the role counts too, because it hides every row without an error.
 # The letters are the codes of `pg_policy.polcmd`, where "*" means all commands. Role 0 is PUBLIC.
+#
+# `IS NOT TRUE` also lists a table that does not exist, for which the test gives NULL.
 MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT name, string_agg(privilege, ', ') AS privileges, row_security_active(to_regclass(name)) AS is_secured
@@ -97,7 +104,8 @@ MISSING_PRIVILEGES = Statement(
     """
 )
 
-# Return whether all these columns exist. The two arrays pair each column with its table.
+# Return whether all these columns exist. The two arrays pair each column with its table. The join gives a missing column a
+# NULL `attname`, which `count(attname)` leaves out.
 HAS_COLUMNS = Statement(
     sql="""
     SELECT count(attname) = count(*) AS has_all
@@ -124,8 +132,10 @@ TABLES = Statement(
     """
 )
 
-# The ages of the oldest open transaction and the oldest snapshot. Snapshots of all databases count, because they hold
-# back the vacuum of shared rows. A replication slot holds back vacuum for as long as it exists, even if it is unused.
+# The ages of the oldest open transaction (`oldest`, in seconds) and of the oldest snapshot (`held_back`, in transactions).
+# Three things keep vacuum from removing dead rows: sessions, prepared transactions, and replication slots, even unused
+# ones. Snapshots of all databases count, because they hold back the vacuum of shared rows. `greatest()` turns the NULL
+# into 0 if there is none.
 _TRANSACTIONS = """
     SELECT greatest(0, max(held.seconds))::float8 AS oldest,
            greatest(0, max(held.behind))::bigint AS held_back

@@ -34,11 +34,14 @@ MAX_POLL_SECONDS: Final = 0.2
 FINAL_WAIT_SHARE_OF_STALL: Final = 0.2
 CONNECT_TIMEOUT_SECONDS: Final = 3
 
-# From the probe, find the stalled session, and whether it is working on a statement.
-# Without a pooler (the server's pid for the probe is `probe_pid`), look for `pid`. A pid can be reused, or belong to
-# another server, so the session must also be `age` seconds old. Two clocks measure that, so allow a minute plus 1 %.
-# Behind a pooler the pid is unknown, so any session of the same application name matches if its last statement began more
-# than `slow` seconds ago.
+# The probe runs this to find the stalled session. A session that is idle or waits for its client is not working.
+#
+# `probe_pid` is the pid that the probe was told at login. If that is its real pid, there is no pooler, and the stalled
+# session has the pid `pid`. A pid can be reused, or belong to another server, so the session must also be `age` seconds
+# old. The client and the server measure that by different clocks, so allow a difference of a minute plus 1 %.
+#
+# Behind a pooler the pid is unknown. Any session of the same application name then matches, if its last statement began
+# more than `slow` seconds ago.
 FIND_SESSION = Statement(
     sql="""
     SELECT pid, state NOT LIKE 'idle%%' AND wait_event_type IS DISTINCT FROM 'Client' AS is_working
