@@ -72,7 +72,7 @@ def find(kind: Kind, declared: Declared, view: View) -> list[Lookalike]:
         for name, declaration in sorted(new.items())
         if name not in active and traits(old, old_declaration) & traits(name, declaration)
     ]
-    # A worker that a test has started is no test run itself.
+    # `is_test_run()` is False in a worker process that a test has started, so also ask whether this is a test database.
     return [] if lookalikes and HAS_TEST_MARK.row().is_marked else lookalikes
 
 
