@@ -1,5 +1,5 @@
 """
-Store what a worker process's code declares: its release and its event subscriptions.
+Store what a worker process's code declares: its release (this version of the project) and its event subscriptions.
 
 The consumer calls this in its thread, before it first claims. It calls again after a failure, and after each reconnection,
 because a failover may have lost the write.
@@ -58,9 +58,9 @@ class Declarer:
         for warning in own.rename_warnings():
             logger.warning("%s", warning)
 
-        # The subscriptions are derived from the releases in force, and this release is in force once a worker's row names
-        # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names
-        # the release, and the sweep that reconciles the subscriptions adds those of this release.
+        # The subscriptions are derived from the releases that are in use, and this one counts as running once a worker's
+        # row names it. So wait for the first heartbeat, which inserts that row. If it is late, the update finds no row. A
+        # later heartbeat then names the release, and a sweep adds its subscriptions.
         self._first_heartbeat.wait(FIRST_HEARTBEAT_WAIT_SECONDS)
         sql.NAME_RELEASE.execute(worker=self._worker, release=own.fingerprint())
 

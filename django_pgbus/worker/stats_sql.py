@@ -1,4 +1,9 @@
-"""The read-only statement that tells whether an unresponsive worker has left work to recover."""
+"""
+The read-only statement that tells whether an unresponsive worker has left work to recover.
+
+A range is a set of stream entries that a worker has leased. A retry entry is a stream entry that is handled separately, as
+after a failure.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats_sql import RUNNING_IDS
@@ -7,8 +12,8 @@ from django_pgbus.queues.stats_sql import RUNNING_IDS
 # A retry entry does not name its worker, so one whose lease has expired counts for every worker that ran its group.
 #
 # `worker.streams` lists those groups as text, such as "ledger/totals, orders/mail". The search puts the separator around
-# both the list and the name, so that only a whole name matches. `ORDER BY due_at` does not affect the result: it is the
-# order of the index on (group, status, due_at).
+# both the list and the name, so that only a whole name matches. `ORDER BY due_at` does not affect the result. It leads
+# the planner to the index on (group, status, due_at).
 HOLDS_WORK = Statement(
     sql=f"""
     WITH holders AS MATERIALIZED (

@@ -1,8 +1,9 @@
 """
 Decide how often a worker claims after a notification.
 
-After a calm notification, one claim is enough (`NotifiedJobs`). After a busy one, the producer skips its next notifications,
-so the worker keeps claiming for a short window (`FastPoll`). `queues/wake.py` has the producer's side.
+A notification names a level: a queue and a priority. After a calm one, the producer will announce its next job too, so one
+claim is enough (`NotifiedJobs`). After a busy one, the producer skips its next notifications, so the worker keeps claiming
+for a short window (`FastPoll`). `queues/wake.py` has the producer's side.
 
 Only the consumer's thread uses these classes. All times are monotonic.
 """

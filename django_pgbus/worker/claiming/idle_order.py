@@ -5,7 +5,8 @@ Each process announces which of its queue groups are idle, by their indexes, and
 whose last job has failed, or that is stopping, goes last instead. PostgreSQL delivers the announcements to everyone in the
 same sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes ahead.
 
-The order makes rare jobs stay in one process, so that the others can close their job threads' sessions.
+The process that worked last acts first. Occasional jobs thus stay in one process, and the others can close the database
+connections of their job threads.
 """
 
 from __future__ import annotations

@@ -51,7 +51,7 @@ class RatePacer:
         self.scanner.read_if_due()
 
         for group, backlog in self._backlogs.items():
-            # Such a group limits its prefetching, so that ordinary jobs do not delay the rate-limited one.
+            # A group that expects a rate-limited job limits its prefetching, so that ordinary jobs do not delay that job.
             group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_BEFORE_CLAIMABLE_SECONDS
 
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
@@ -125,7 +125,8 @@ class RatePacer:
         Choose the rate keys to claim from: those whose first parked job (`Head`) may start, and precedes the ready jobs.
 
         The claim takes that job and the key's next ones, but must not overtake an older ready job. Each head therefore maps
-        to the id of the first ready job in its level, or to None. The search for ready jobs starts at `floors`.
+        to the id of the first ready job in its level, or to None. The search for those starts at `floors`, which has
+        a queue position for each level (queue and priority).
         `limit` is the most jobs to claim, and `paused` names the queues to skip.
         """
         backlog = self._backlogs[group]

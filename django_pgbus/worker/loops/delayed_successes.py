@@ -96,8 +96,8 @@ class DelayedSuccesses:
         if not self._waiting:
             return math.inf
 
-        # The lease of a locked row is not renewed. Once it is overdue, the job could be requeued as soon as the lock is
-        # released, so its retry must not yield.
+        # The heartbeat cannot renew the lease of a job whose row is locked. Once that lease has run out, another worker
+        # could requeue the job as soon as the lock is released. The retry then skips the longer pause.
         next_job = next(iter(self._waiting))
         may_yield = not is_urgent and not is_overdue(next_job.confirmed_at, next_job.lease)
         due_at = max(self._backoff_until, self._yield_until) if may_yield else self._backoff_until

@@ -68,7 +68,7 @@ class ReportedState:
         # The ids of the running jobs, as last read from the scoreboard. None if it is unread or not reliable.
         self.ids_on_scoreboard: frozenset[int] | None = None
         self.jobs_ended = 0  # settled or requeued
-        self.last_claimed_at = 0  # The repair takes the jobs of later, unreported claims for jobs that never ran.
+        self.last_claimed_at = 0  # A claim is reported before its jobs start, so the jobs of a later claim never ran.
         # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
         self.stream_leases: dict[str, list[LeaseId]] = {}
 

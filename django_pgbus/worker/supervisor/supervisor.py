@@ -7,6 +7,8 @@ it always responds to signals. Background threads in `recovery.py` and `lease_re
 Each of the `--processes` worker processes has a `Seat`, which keeps its name and its restart backoff while processes come
 and go. A process that reaches a limit such as `--max-jobs` asks to be recycled. It then drains beside its replacement, and
 is supervised in a copy of its seat until it exits. All times are monotonic.
+
+After an exit that may have left work behind, a `Repair` requeues the process's jobs and releases its leases.
 """
 
 from __future__ import annotations
