@@ -38,7 +38,12 @@ def last_successors(ids: Collection[int]) -> dict[int, int]:
 
 
 def read(statement: Statement, id: int, **params: Any) -> list[tuple[Any, ...]]:
-    """Run a statement from `with_merge_flag()` for the job that runs for `id`, and return its rows without the flag."""
+    """
+    Run a query about the job `id` or, if that is a debounced call which was replaced, about its last successor.
+
+    The statement must come from `with_merge_flag()`, which adds a last column that tells whether the job was replaced. It
+    also adds a row of NULLs to an empty result. Both are removed here.
+    """
     rows = statement.tuples(job=id, **params)
     was_merged = rows[0][-1]
     if was_merged and (successor_id := last_successors([id]).get(id)):

@@ -1,10 +1,14 @@
-"""The statement of `first_slot.py`."""
+"""The statement that gives a slot to a job that was claimed without one. `first_slot.py` runs it."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import same_claim
 
 # Gives a claimed job a slot whose lease has started, and stores the job's new `constraints`. There is no row, and the job is
 # unchanged, if it has lost its lease, a row is locked, or the key has no slot to offer. `slots` is the key's limit.
+#
+#   leased  locks the job. `num_nonnulls(x) = 1` means `x IS NOT NULL`, for which the planner might scan all leased jobs.
+#   offer   finds a free slot number, and locks the key's semaphore
+#   slot    inserts the slot, unless another transaction has just taken that number
 #
 # An insert cannot skip a locked row, so `lock_timeout` limits its wait. With NULL, the session's timeout stays in effect.
 TAKE = Statement(

@@ -5,6 +5,7 @@ The parameter `keys` is either an array of keys, or NULL for all keys up to a li
 UNION ALL, of which only one returns rows, so that each can use an index in its own way.
 
 An override's `kind` is 'semaphore' for a concurrency limit, and 'rate' for a rate limit. Its `value` 0 pauses the key.
+A key is halted while a dead letter holds its slot, and stopped if it is either halted or paused.
 """
 
 from django_pgbus.postgres import Statement
@@ -66,8 +67,8 @@ def _overrides(condition: str) -> str:
 # List the overrides of either concurrency limits or rate limits.
 OVERRIDES = Statement(sql=f"{_overrides('kind = %(kind)s::text')} ORDER BY override.key")
 
-# List the halted keys, each with its dead letter as `job`, and then the paused keys, whose NULL sorts last.
-# `in_use` tells the caller that the name comes from a job, as it always does for a halted key.
+# List the halted keys, each with its dead letter as `job`. The paused keys follow, because their `job` is NULL.
+# `in_use` says that a job has used the key, which is always so for a halted key.
 STOPPED = Statement(
     sql=f"""
     SELECT 'semaphore' AS kind, halted.key, coalesce(semaphore.name, '') AS name, true AS in_use, halted.message_id AS job

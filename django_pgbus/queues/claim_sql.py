@@ -3,8 +3,11 @@ The statements with which a worker claims ready jobs, and polls for what it must
 
 About once a second, a poll is a rescan: it also searches the queues for missed jobs and expired leases.
 
-To skip dead rows, a worker passes two queue positions for each level (see `claimer.py`). Claims scan above the floor.
-Rescans start at the base, at or below which no new job can appear.
+A level is a combination of queue, priority and suspect flag. To skip the index entries of deleted jobs, a worker passes two
+queue positions for each level (see `claimer.py`). Claims scan above the floor. Rescans start lower, at the base, at or below
+which no new job can appear.
+
+A process may have two pools that run jobs: its threads and its child processes.
 """
 
 import json

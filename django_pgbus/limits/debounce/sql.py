@@ -3,10 +3,11 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import NEWEST_KEY, NEWEST_WINS
 
-# Insert one delayed job for each key. The keys are distinct JSON strings, and the ids ascend in their order.
+# Insert one delayed job for each key. The keys are distinct JSON strings, and the jobs get their ids in that order.
 #
 # `is_new` is false if an earlier call of the key is still debouncing. The subquery reads only the key's newest delayed job,
-# and locks nothing. Its hash must match NEWEST_KEY.
+# and locks nothing. It hashes the key in the same way as the index does (NEWEST_KEY), and `+ 0` makes the planner use that
+# index instead of the primary key.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS MATERIALIZED (

@@ -1,4 +1,9 @@
-"""Decide which jobs of one key are replaced, and which must wait. The jobs are given by ascending id."""
+"""
+Decide which jobs of one `debounce` or `keep_last` key are replaced, and which must wait. The jobs are given by ascending id.
+
+A newer job, the successor, replaces older ones that have not started. The oldest job is normally kept until a worker claims
+it, and its successor then takes over that claim. Otherwise each new job would send the key to the back of the queue.
+"""
 
 from __future__ import annotations
 
@@ -50,18 +55,20 @@ class Chooser:
 
         oldest = next((job for job in waiting if not job.is_debouncing), None) if self.keeps_place else None
         if oldest and oldest.row.waits_for == "key" and any(job.row.is_running for job in jobs):
-            oldest = None  # It waits only for the run of its own key, and so will its successor.
+            oldest = None  # It has no place to keep: it waits for the key's running job, just as its successor will.
         if oldest and oldest.row.is_leased and oldest.id not in self.claimed:
             return []  # The worker that has claimed it is about to merge them, and needs their locks.
 
-        merges: list[Merge] = []  # one for each job that is kept, newest first
+        # Go from the newest job to the oldest. Each is either replaced by a newer job, or kept with a merge of its own.
+        merges: list[Merge] = []
         for job in reversed(waiting):
             if job is not oldest:
                 candidates = merges
             elif job.id in self.claimed:
-                candidates = merges[-1:]  # A later successor would have to wait for the jobs between them.
+                # Only the oldest kept job may take over the claim. A newer one would have to wait for that job anyway.
+                candidates = merges[-1:]
             else:
-                candidates = []
+                candidates = []  # It keeps the key's place in the queue until it is claimed.
             merge = next((merge for merge in candidates if self._replaces(merge.successor, job)), None)
             if merge is None:
                 merges.append(merge := Merge(job, []))
@@ -85,9 +92,10 @@ class Chooser:
         if row.is_suspect or row.is_cancelled:
             return False  # A crash may have used its last attempt, and then its successor would never run.
         if job.rules.get(BoundDebounce) and not job.debounce:
-            return False
+            return False  # Its task is debounced, but this job was enqueued without a debounce.
         if row.waits_for == requirements.WAITS_FOR:
-            # This process has the features, or it could not have read the job's rules. But it may lack the task's code.
+            # The job waits for a newer worker. If it needs project code, this process may lack that too. If it needs only
+            # features of pgbus, this process has them, or it could not have read the job's rules.
             return Need.from_key(row.awaited_key) is None
         return bool(row.place != "blocked_executions" or row.waits_for in ("semaphore", "rate", "key", WAITS_FOR))
 
@@ -96,9 +104,10 @@ class Chooser:
         if not (older.id < newer.id and self._can_merge(newer) and self._can_merge(older)):
             return False
         if older.attempts and older.options.max_attempts != newer.options.max_attempts:
-            return False  # The inherited attempts might leave it none.
+            return False  # `newer` would inherit the used attempts, which might be all that its own limit allows.
         if newer.debounce:
             return True  # The options of the last call apply.
+        # `newer` must not be held back by a pause that `older` is free of, nor expire sooner.
         adds_no_pause = self.paused.isdisjoint(newer.limits - older.limits)
         return adds_no_pause and _deadline(older) <= _deadline(newer)
 
@@ -106,7 +115,7 @@ class Chooser:
         return (bool(newer.debounce) or not _may_be_slower(newer, older)) and self._can_run_instead(newer, older)
 
     def _overtakes(self, claimed: Job, older: Job) -> bool:
-        """Return whether a claimed job replaces an older one instead of waiting for it, because its own place is better."""
+        """Return whether a claimed job replaces an older one in another queue or of lower priority, instead of waiting."""
         has_place_to_keep = older.attempts or older.row.is_leased or not _may_be_slower(older, claimed)
         return not has_place_to_keep and self._can_run_instead(claimed, older)
 
@@ -160,7 +169,7 @@ def ahead_of(job: Job, jobs: Sequence[Job]) -> Job | None:
         for other in jobs
         if other.id < job.id and not other.row.is_running and (job.debounce or not other.is_debouncing)
     ]
-    # The job may be a child of an older workflow, and then each would wait for the other.
+    # An older workflow of this key may be waiting for the job as its child. If the job waited too, neither would finish.
     may_be_awaited = job.row.batch_id is not None and any(other.row.has_children for other in older)
     if older and not may_be_awaited:
         return older[0]

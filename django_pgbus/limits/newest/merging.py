@@ -29,6 +29,8 @@ def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
     """
     Merge the oldest jobs of these debounce keys, and return how many were replaced.
 
+    With `keeps_place`, the oldest job whose debounce is over is spared, so that the key keeps its place in the queue.
+
     Locks: messages, delayed, semaphore_slots, blocked_executions (all skipping), uniqueness_keys.
     """
     chooser = Chooser(claimed=(), paused=set(), keeps_place=keeps_place)
@@ -44,7 +46,8 @@ def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
 def merge_into_last(stored_constraints: Iterable[str | None]) -> None:
     """Merge all waiting calls with the debounce keys of these jobs, even the oldest, so that one job is left of each."""
     keys = _debounce_keys(stored_constraints)
-    while merge_page(keys, keeps_place=False) >= reading.PAGE_SIZE // 2:  # Otherwise no further page is worth reading.
+    # Each call merges one page of a key's jobs. If it has replaced many, more may follow on the next page.
+    while merge_page(keys, keeps_place=False) >= reading.PAGE_SIZE // 2:
         pass
 
 
@@ -54,7 +57,7 @@ def _debounce_keys(stored_constraints: Iterable[str | None]) -> set[Key]:
 
 @dataclass
 class CallSweep:
-    """Merges the calls that are still debouncing, and continues each time with the keys after the last."""
+    """Merges the calls that are still debouncing. Each sweep continues after the key at which the last one stopped."""
 
     _after: int = _BEFORE_ALL_HASHES
 

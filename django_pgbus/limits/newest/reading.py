@@ -18,7 +18,7 @@ from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.uniqueness.policy import BoundKey, keeping_last, while_executing
 
 PAGE_SIZE: Final = 500  # how many jobs of one key are read, and so replaced, at a time
-WAITS_FOR: Final = BoundDebounce.waits_for  # of a job that is parked behind an older one, under either rule
+WAITS_FOR: Final = BoundDebounce.waits_for  # what a job waits for while it is parked behind an older job of its key
 
 
 class Key(NamedTuple):
@@ -66,7 +66,7 @@ class Job:
 
     @property
     def debounce(self) -> BoundDebounce | None:
-        """Return the job's debounce rule if it is a debounced call, and not a batch's member, for example."""
+        """Return the job's debounce rule, or None if its enqueue was not debounced, as for a batch's member or a rerun."""
         rule = self.rules.get(BoundDebounce)
         return rule if rule and rule.wait is not None and not self.is_rerun else None
 
@@ -77,7 +77,7 @@ class Job:
 
     @property
     def is_debouncing(self) -> bool:
-        """Return whether the job is a debounced call that has not left its wait."""
+        """Return whether the job is a debounced call that is still delayed, waiting for further calls."""
         return bool(self.row.place == "delayed" and self.row.waits_for == "debounced")
 
     @property
@@ -118,7 +118,11 @@ def pages_of(keys: Sequence[Key]) -> dict[Key, Page]:
 
 
 def paused_limits(pages: Collection[Page]) -> set[Awaited]:
-    """Return the paused limits that some jobs of a key have and others lack. If all have the same, this runs no SQL."""
+    """
+    Return the paused limits that some jobs of a key have and others lack. If all have the same, this runs no SQL.
+
+    Under `keep_last`, a job that a pause holds back must not replace one that could run.
+    """
     differing: set[Awaited] = set()
     for page in pages:
         for job in page.jobs[1:]:

@@ -1,6 +1,8 @@
 """
 Archive replaced jobs, and pass on what their successors inherit.
 
+In a merge, a newer job of a `debounce` or `keep_last` key (the successor) replaces older ones that have not started.
+
 The jobs were read without locks. A job is changed only if it can be locked at once and its row is still the same, so a
 successor was committed before it replaces anything, and has not started. Its run sees what all the callers wrote.
 """
@@ -33,7 +35,7 @@ class Replaced:
     merges: list[Merge] = field(default_factory=list)
     keys: set[Key] = field(default_factory=set)  # the keys of those merges
     postponed: set[Key] = field(default_factory=set)  # the keys that were left for another try
-    # By the id of a claimed job, its successor's row of TAKE_CLAIM.
+    # {id of a claimed job: the row of the successor that has taken over its claim}
     claims: dict[int, Any] = field(default_factory=dict)
 
     def report(self) -> None:
@@ -69,7 +71,7 @@ def replace_older(
     _inherit(result.merges)
     result.claims = _pass_claims({merge.claimed: merge.successor for merge in result.merges if merge.claimed})
     _archive(result.merges)
-    # A successor that is parked may have waited for a replaced job.
+    # A successor may be parked behind a job that it has now replaced, and then it can go on.
     blocked_executions.promote_after_commit((WAITS_FOR, key.key) for key in result.keys)
     return result
 
@@ -101,7 +103,8 @@ def _lock(jobs: Sequence[Job]) -> set[int]:
         busy = {id for (id,) in sql.LOCK_SLOTS_UNLESS_BUSY.tuples(ids=ids)}
     locked |= lock_in("blocked_executions")
 
-    # A promotion that runs meanwhile skips the locked jobs, even if their key or slot is free. So repeat it later.
+    # While these parked jobs are locked, other processes skip them even if their key or slot is free. So try to promote
+    # them after the commit.
     blocked_executions.promote_after_commit(
         {(job.row.waits_for, job.row.awaited_key) for job in by_place["blocked_executions"]}
     )
@@ -109,7 +112,11 @@ def _lock(jobs: Sequence[Job]) -> set[int]:
 
 
 def _inherit(merges: Sequence[Merge]) -> None:
-    """Give each successor the attempts and errors of the job that has failed most, and its new debounce times."""
+    """
+    Give each successor its new debounce times, and the attempts and errors of the merged job that has failed most.
+
+    Otherwise each new call would restart the count, and a task that always fails might never run out of attempts.
+    """
     heirs = [merge for merge in merges if merge.debounce or any(job.row.errors for job in merge.replaced)]
     for place, of_place in _by_place(heirs, lambda merge: merge.successor).items():
         ids, attempts, errors, constraints, payloads, due_by = zip(*map(_inheritance, of_place), strict=True)
@@ -124,7 +131,7 @@ def _inherit(merges: Sequence[Merge]) -> None:
 
 
 def _inheritance(merge: Merge) -> tuple[int, int, str | None, str | None, str | None, float | None]:
-    """Return the successor's values for INHERIT."""
+    """Return the successor's id, attempts to add, errors, constraints, payload and latest due time. None keeps a value."""
     successor = merge.successor
     failed = max((successor, *merge.replaced), key=lambda job: (job.attempts, bool(job.row.errors)))
     constraints, payload, due_by = successor.row.constraints, None, None

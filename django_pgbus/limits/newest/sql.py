@@ -1,7 +1,10 @@
 """
 The SQL statements that find and replace the jobs of a `debounce` or `keep_last` key. None of them waits for a lock.
 
+Of the waiting jobs with such a key, only the newest should run. It replaces the older ones, as their successor or `heir`.
 A job's `place` is the name of its table without "pgbus_". Its `version` changes whenever its row is changed or moved.
+
+`OFFSET 0`, `(condition) IS TRUE` and `(SELECT parameter)` change no result. They only steer the planner to the right index.
 """
 
 from django_pgbus.formats.document import PLAIN_PREFIX
@@ -57,8 +60,9 @@ _READY_OR_RUNNING = _oldest_in(
     is_suspect="suspect",
     is_cancelled="discard_requested",
 )
+# A job that was enqueued for a later time is left out of both tables until that time.
 _DELAYED = _oldest_in("delayed", "reason <> 'scheduled'", waits_for="reason")
-# A parked job with a due time that has never been claimed is scheduled for later.
+# If a parked job has a due time although it has never been claimed, it was enqueued for that time.
 _PARKED = _oldest_in(
     "blocked_executions",
     "(due_at IS NULL OR delivery > 0) IS TRUE",
@@ -68,8 +72,14 @@ _PARKED = _oldest_in(
 )
 _DEAD = _oldest_in("dead_letters", "superseded_by IS NULL")
 
-# Read the oldest unfinished jobs of each key, and its dead letters that no job has superseded yet. `keys` are JSON
-# strings, and a debounce key has an empty task. One snapshot finds a job that is moving between tables exactly once.
+# Read the oldest unfinished jobs of each key, and its dead letters that no job has superseded yet. Reading all tables in
+# one statement ensures that a job which is moving between them is found exactly once.
+#
+# The index has a hash of each job's task and key, so `wanted` computes the same hash. For that, `keys` must be JSON strings,
+# as in the stored rules, and the task must be '' for a debounce key.
+#
+# A job that `has_steps` is never replaced, because its work would stay half done. One that `has_children` may be waiting for
+# a newer job of its own key, which then must not wait for it in turn.
 JOBS_OF_KEYS = Statement(
     sql=f"""
     SELECT wanted.nth, job.*, extract(epoch FROM statement_timestamp())::float8 AS now,
@@ -102,7 +112,8 @@ PARKED_TASKS = Statement(
     """
 )
 
-# Read a page of the delayed jobs that follow the hash `after`, and count the debounced calls of each key.
+# Count the delayed `jobs` of each key, and how many of them are debounced `calls`. This reads one page of jobs, in the order
+# of their keys' hashes, starting after the hash `after`.
 WAITING_CALLS = Statement(
     sql=f"""
     SELECT hash, count(*) AS jobs, count(*) FILTER (WHERE reason = 'debounced') AS calls,
@@ -152,8 +163,11 @@ def _lock_in(place: str) -> Statement:
 
 LOCK = {place: _lock_in(place) for place in PLACES}
 
-# Lock the slots of these jobs, and return the jobs that must be left alone: another transaction has locked their slot, or
-# they have taken their key since they were read. Taking a key does not change a job's row, but needs the lock on it.
+# Lock the concurrency slots of these jobs, and return the jobs that must be left alone:
+#
+# - Another transaction has locked the job's slot.
+# - The job has taken its uniqueness key since it was read, and so is running. Its `version` does not show that, because
+#   taking a key only locks the job's row. For the same reason, it cannot take the key once the caller has locked that row.
 LOCK_SLOTS_UNLESS_BUSY = Statement(
     sql=f"""
     WITH locked AS MATERIALIZED (
@@ -176,7 +190,7 @@ LOCK_SLOTS_UNLESS_BUSY = Statement(
 
 
 def _without_claim(place: str) -> str:
-    """Return the attempts of `job` without the one that its claim, if it has one, has counted."""
+    """Return SQL for the attempts that `job` has used. A claim counts one in advance, so that one is subtracted."""
     return "job.attempts - (job.leased_until IS NOT NULL)::int" if place == "messages" else "job.attempts"
 
 
@@ -268,7 +282,8 @@ PASS_SLOTS = Statement(
     again=("semaphore_slots",),
 )
 
-# The same for the reservation of a uniqueness key. A locked one is left to `end()`, which frees it.
+# If a uniqueness key is reserved for a job in `claimed_ids` (its `delivery` is NULL), reserve it for the job in `ids`
+# instead. A locked row is skipped, and `end()` frees it along with the replaced job.
 PASS_RESERVATIONS = Statement(
     sql="""
     UPDATE pgbus_uniqueness_keys AS held
@@ -287,7 +302,8 @@ PASS_RESERVATIONS = Statement(
 
 # --- Dead letters -----------------------------------------------------------------------------------------------
 
-# Record that a newer job of its key has gone ahead of each dead letter. The mark outlasts that job's place in the archive.
+# Record that a newer job of its key has gone ahead of each dead letter. This is stored in the dead letter, so that it is
+# still known after the newer job has been purged from the archive.
 MARK_SUPERSEDED = Statement(
     sql="""
     UPDATE pgbus_dead_letters AS letter

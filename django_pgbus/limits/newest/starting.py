@@ -1,8 +1,10 @@
 """
 Decide which claimed job of a `debounce` or `keep_last` key may go on to its limits, and promote those that had to wait.
 
-This precedes all other checks of a claim, so that they see the successor and not the job that it has replaced. If a key has
-only the claimed job, it takes one statement.
+To merge a key's jobs is to replace the older ones with a newer one, their successor. A successor can take over the claim of
+a job that it replaces. This precedes all other checks of a claim, so that they see the successor.
+
+A key's jobs are read in pages, oldest first. If a key has only the claimed job, that takes one statement.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ from django_pgbus.queues.message import Delivery
 # Merging stops after this share of a lease. It occupies the consumer thread, which must send the heartbeat if the
 # heartbeat's own thread cannot get a connection. A longer merge could then let leases expire.
 MAX_LEASE_SHARE: Final = 0.25
-# How long after its claim a job waits for the locks on newer jobs, as while another worker claims them. It then runs itself.
+# A newer job cannot replace a claimed one while it is locked, for example by another worker's claim. The claimed job waits
+# for that lock until this long after its claim, and then runs without being replaced.
 MAX_LOCK_WAIT_SECONDS: Final = 1.0
 
 
@@ -95,7 +98,8 @@ class _Claims:
             first = next(job for job in page.jobs if not job.row.is_running)
             return first.id in claimed and first.row.now - first.row.claimed_at / 1e6 < MAX_LOCK_WAIT_SECONDS
 
-        # Rows of claimed jobs go on purpose, so the heartbeat must not report lost leases in the meantime.
+        # The merge may delete the rows of claimed jobs, which the heartbeat would report as lost leases. So mark all these
+        # jobs as ended for now, and afterwards unmark those that this worker still has.
         affected = [job for job, key in self.key_by_job.items() if key in pages and not job.ended]
         for job in affected:
             job.ended = True
@@ -109,6 +113,7 @@ class _Claims:
         return result.keys & self.keys()
 
     def _record(self, result: Replaced) -> None:
+        """Move the postponed and replaced jobs to `picked`, and track the successors that have taken over their claims."""
         replaced_ids = {job.id for merge in result.merges for job in merge.replaced}
         moved_ids = {row.id for row in result.claims.values()}
         for job, key in list(self.key_by_job.items()):
@@ -134,13 +139,14 @@ class _Claims:
             if job is None and page.is_full:  # All jobs of the page are older.
                 awaited[delivery] = _wait_for_older(key)
             elif job is None or _identity(job) != delivery.token:
-                continue  # The claim is lost, as taking the job's key will show.
+                continue  # This worker has lost the claim. It finds that out when it tries to take the job's key.
             elif ahead := ahead_of(job, page.jobs):
+                # If the job ahead is running with this job's uniqueness key, wait for that key like any unique job.
                 own_key = key_while_running(job.rules)
                 holds_own_key = ahead.row.is_running and key_while_running(ahead.rules) == own_key
                 awaited[delivery] = own_key if own_key and holds_own_key else _wait_for_older(key)
             else:
-                # The job may have inherited attempts and errors without taking over a claim.
+                # The job may go on. If it has just replaced older jobs, its row now has their attempts and errors.
                 delivery.attempts, delivery.errors = job.row.attempts, job.row.errors
                 newer_by_dead_id |= {id: job.id for id in page.dead_ids if id < job.id}
 
@@ -222,6 +228,7 @@ def promote(awaited_keys: Sequence[str]) -> int:
         return 0
 
     def transition() -> list[ReadyRow]:
+        # The jobs were read without locks, so move only those whose row still has the same version.
         locked = sql.LOCK["blocked_executions"].tuples(ids=[id for id, _ in next_jobs])
         return blocked_executions.move_to_queues(sorted(id for id, _ in next_jobs.intersection(locked)))
 
