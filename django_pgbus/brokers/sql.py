@@ -40,8 +40,9 @@ DEAD_LETTER = Statement(
     """
 )
 
-# Gives the inbox a random identity, by which a second database with the same ORIGIN is noticed, and returns how far it had
-# read. The first caller's identity is kept. `is_new` holds until a worker has reported an answer from the broker.
+# Returns the inbox's random identity, which the first call creates, and how far the inbox has read. The identity tells
+# this database from another one that has the same ORIGIN setting, and would take the same messages from the broker.
+# `is_new` is true until a worker has reported an answer from the broker.
 IDENTIFY = Statement(
     sql="""
     INSERT INTO pgbus_inboxes AS state (name, identity, updated_at, status)

@@ -1,11 +1,14 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Lists are ordered by job id, which is the publishing order. An event id has no order if the publisher chose it.
+Each handler gets its own job, or `copy`, of an event. A job's `place` names its table. The place 'line' is pgbus_messages,
+which has the ready and running jobs. Lists are ordered by job id, which is the publishing order. An event id has no order
+if the publisher chose it.
 
 A search for `text` reads up to `reach` rows of an index, and returns up to `most`. A count reads `limit` + 1 rows, so
 that the caller can tell whether there are more. An inner ORDER BY follows an index, which lets the LIMIT end the scan.
-A handler with a name is stored under that name, so `named` lists the names of those whose path contains `text`.
+A handler with a `name` option is stored under that name instead of its path. So that a search for its path still finds it,
+the caller passes the names of the matching handlers in `named`.
 
 An event claim is pending until it has a `completed_at`. A pending claim is `silent` if its own lease and that of its job
 (`holder`) have both expired, which means that its worker has stopped sending heartbeats.

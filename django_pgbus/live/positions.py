@@ -1,8 +1,10 @@
 """
 Read a stream in order for a reader that stores nothing in the database, without skipping an entry that commits late.
 
-A gap is passed only when the stream's `Fence` has proven it final. The reader takes no transaction id, so it also works
-in a request's transaction. docs/architecture/streams.md has the proof.
+A position is final once the transaction that took it has ended, and only a final gap may be passed. The stream's `Fence`
+finds that out by observing the open appends. All positions up to its `settled` are final, and reads may pass the gaps up
+to its `passable`. `head` is the last issued position. The reader takes no transaction id, so it also works in a request's
+transaction. docs/architecture/streams.md has the proof.
 
 A restart or failover may issue positions again, so it gives the stream a new `identity`. A reader that may have missed
 entries is reset: it continues from a final position, and its browser reloads the page.
@@ -139,8 +141,8 @@ def _reset(reader: _Reader, cursor: Cursor) -> Page:
     """Return the page that resets a reader, or an empty page if the reset must wait."""
     start = reader.final_cursor()
     # A browser gets an UNPROVEN cursor while a long append is open. If it reloaded before that append has ended, it could
-    # get another one and reload again. So its reset waits until its position is final, or the head if a failover has
-    # left that lower.
+    # get another one and reload again. So its reset waits until its position is final. After a failover, the stream may
+    # end before that position, and it is then enough that the whole stream is final.
     lowest_start = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
     if start.identity == UNPROVEN or start.position < lowest_start:
         return Page(cursor)

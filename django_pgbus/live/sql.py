@@ -21,13 +21,17 @@ JOB_STATES = Statement(
     """
 )
 
-# Changes whenever a stream's positions may be issued again: after a restart or failover, or with a new sequence.
+# A hash that changes whenever a stream's positions may be issued again: after a restart or failover, or with a new
+# sequence. A browser sends it back with its position, which shows whether that position still means the same entry.
 _IDENTITY = f"""left(encode(sha256(convert_to(
                {SERVER_IDENTITY} || '/' || pg_relation_filenode('pgbus_stream_0_position'), 'UTF8'
            )), 'hex'), 12)"""
 
-# Reads the entries after `after`, up to the first missing position above `final`. Every row also describes the stream. If
-# there is no such entry, the only row has a NULL position. The entry that exceeds `bytes` is the last one returned.
+# Reads the entries after the position `after`. A missing position up to `final` is known to stay empty, and is passed. One
+# above `final` may still get an entry from an open transaction, so the result ends before it.
+#
+# The entry that reaches the limit `bytes` is the last one returned. If none does, `last_to_load()` is NULL, and
+# `IS NOT TRUE` keeps every row. Every row also has the columns of `stream`. Without entries, there is one row for those.
 READ_ENTRIES = LogStatement(
     sql=f"""
     WITH visible AS (

@@ -32,9 +32,10 @@ GROUPS = Statement(
 
 # Creates a group, or updates its options. `keyed` and `routes` say whether it has a `key` and a `route_to`.
 #
-# `migrates` is true in `migrate`, and false in a worker. `migrate` makes a new group awaited, and keeps an awaited one
-# so. In every other case `awaited_at` becomes NULL. `is_new` means that the group has no cursor yet, so the caller must
-# add one. `excluded.awaited_at` is the value from the VALUES list, so it too is NULL in a worker.
+# `migrates` is true in `migrate`, which sets `awaited_at` on a group that no worker has run yet, whether it is new or not.
+# A worker always leaves `awaited_at` NULL.
+#
+# `is_new` means that the group has no cursor yet, so the caller must add one.
 DECLARE_GROUP = Statement(
     sql="""
     INSERT INTO pgbus_stream_groups AS groups (stream_id, name, handler, keyed, routes, declared_at, awaited_at)
@@ -88,7 +89,7 @@ CONFIRM_GROUPS = Statement(
     locks=("stream_groups",),
 )
 
-# Gives existing groups the options of the release in force. A sweep runs it, and passes those options in `groups`, with
+# Gives existing groups the options that the deployed code declares. A sweep passes those options in `groups`, with
 # names of the form STREAM/GROUP. A locked group is skipped, and left for the next sweep.
 #
 # `outdated` locks up to `limit` groups whose stored options differ.

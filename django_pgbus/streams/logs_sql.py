@@ -89,8 +89,13 @@ CREATED = Statement(
       AND to_regclass('pgbus_stream_' || id) IS NOT NULL
     """
 )
-# Records that `retention=` has left the code, and clears the stored retention if it is one of the declared `retentions`.
-# It changes no row if that was recorded after `last_declared_at`, because any retention is then an operator's.
+# Clears a stream's stored retention after a deploy has removed the option `retention=` from its declaration.
+#
+# `retentions` are the values that earlier releases declared. Any other value was set by an operator, and stays. `IS TRUE`
+# makes `is_declared` false instead of NULL for a stream without a retention.
+#
+# Each removal is applied only once, so that an operator can set the same value again afterwards. The statement therefore
+# stores its time, and changes no row if it has already run since the option was last in use (`last_declared_at`).
 END_RETENTION = Statement(
     sql="""
     UPDATE pgbus_streams AS log
@@ -521,8 +526,10 @@ TRIM = LogStatement(
 # positions `trimmed`, which this transaction has deleted, or the entries of the first `partitions` partitions, which
 # are about to be detached. Afterwards would be too late, because the group's next claim passes over missing entries.
 #
-# An entry is unhandled if the group has not claimed it, if no worker holds its range, or if it waits for a retry or for
-# its key. A dead letter has its own copy of the payload.
+# An entry is unhandled if the group has not claimed it, if its range's lease has expired, or if it waits for a retry or for
+# its key. One in pgbus_stream_routed has been dealt with, and a row with its own copy of the `payload` loses nothing.
+#
+# Removing a partition can take several tries. `dropped_below` remembers how far they have counted, so none counts twice.
 RECORD_DROPPED = LogStatement(
     sql="""
     WITH lost AS MATERIALIZED (

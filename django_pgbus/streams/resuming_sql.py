@@ -5,7 +5,7 @@ A cursor's `epoch` is "<the cluster's system identifier>/<the file of the stream
 either part differs from the current one. `claimed` is the last position that the group has taken. `anchor` is the last
 position up to there that had an entry, or 0 if there was none, and `anchored_at` is when that was recorded.
 
-`pgbus_stream_0` is a placeholder for the stream's table.
+`pgbus_stream_0` is a placeholder for the stream's table. `OFFSET 0` makes the planner look a row up by index.
 """
 
 from django_pgbus.postgres import Statement
@@ -55,8 +55,8 @@ TRY_LOCK_CURSOR = Statement(
 # The anchor is 0 if there is no such entry. `anchored_at` is read from the clock, so that it is later than the
 # `appended_at` of every entry that was seen. The subquery makes PostgreSQL read the clock once.
 #
-# The caller must have locked the cursor. If a statement waits for a row, PostgreSQL 18 can prune the wrong partition when it
-# evaluates the statement again (see `claiming_sql.CLAIM`).
+# The caller must have locked the cursor, so that this statement never waits for it. After such a wait, PostgreSQL evaluates
+# the subqueries again, and version 18 can then wrongly leave out a partition that has entries.
 ANCHOR = LogStatement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

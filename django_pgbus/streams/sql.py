@@ -16,6 +16,9 @@ The other statements of streams are grouped by subject:
 - `browsing_sql`: page through entries, and find them by time.
 - `stats_sql`: read statistics.
 
+A group's cursor is its position in the stream. A gap is a position without a visible entry. The cursor may pass a gap only
+once the transaction that took that position has ended, and each worker remembers for which gaps that is so.
+
 Claims and rewinds of one group wait for each other on the group's cursor row. A claim holds that lock for one statement,
 or for two if the group has a key. Ending a range waits only for a rewind, or for a worker that is reclaiming the same
 expired range. Appends never wait for the statements of consumer groups.
@@ -71,15 +74,15 @@ IS_SAME_GROUP = """EXISTS (
                 AND own_stream.name = %(stream_name)s::text
           )"""
 
-# True if a worker may move the row `cursors` on the strength of what it knows about the stream. For use in a
-# `LogStatement`, which replaces `pgbus_stream_0` with the stream's table. The conditions are, in order:
+# True if a worker may move the cursor in the row `cursors`. A restore or a failover can issue positions again, so a gap that
+# the worker remembers as rolled back could get an entry, which it would skip. The conditions are, in order:
 # - The worker's ids still belong to its group and stream.
-# - The cursor was written with the worker's version (`fence`) of the rule that decides which gaps can be passed.
-# - The cursor's `epoch` names this cluster and the current file of the stream's sequence. A restore, for example, changes
-#   it.
+# - The cursor was written by code that passes gaps by the same rule as the worker. `fence` is that rule's version.
+# - The cursor's `epoch` names this cluster and the current file of the stream's sequence, which a restore replaces.
+#   `LogStatement` puts the name of the stream's table in place of `pgbus_stream_0`.
 # - The server has not changed since the worker read the stream.
-# - The epoch is the one that the worker last read. If it differs, the worker has missed a restore and a repair, and what
-#   it knows about gaps belongs to the old stream. `epoch` is NULL if it has read none, which `IS NOT TRUE` lets pass.
+# - The cursor still has the epoch that the worker last read. Otherwise the stream was restored, and the cursor was given
+#   the new epoch, without the worker noticing. The parameter is NULL if it has read none, which `IS NOT TRUE` lets pass.
 IS_CURSOR_USABLE = f"""{IS_SAME_GROUP}
           AND cursors.fence = %(fence)s::smallint
           AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')

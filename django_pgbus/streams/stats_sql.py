@@ -193,7 +193,7 @@ def _count_with_status(status: str) -> str:
 
 # The dead letters that halt keys of the row `groups`: their number, and the first one. There is no row if it has none.
 #
-# The payload tells which parts of the key are sensitive. It is NULL if it is too large to read for that.
+# The key may contain sensitive values of the payload, so the caller needs the payload to mask them. A larger one is NULL.
 _MAX_BYTES_FOR_MASKING = 65_536
 _HALTING = f"""(
         SELECT first.position, first.key,

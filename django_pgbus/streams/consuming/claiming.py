@@ -3,6 +3,9 @@ Claim new stream entries and due retries for a consumer group. A group with `rou
 
 The stream loop (`loop.py`) calls `StreamClaimer.claim()` for each group in each round. The group's `GroupRunner` knows
 from the loop's last probe what there may be to claim, and queues the claimed entries for the handler thread.
+
+The probe is the statement that reads the state of all groups. A range is a run of consecutive entries under one lease. To
+commit a range is to delete that lease, which marks its entries as handled.
 """
 
 from __future__ import annotations
@@ -60,8 +63,8 @@ class StreamClaimer:
             runner.claimed_retries_last = False
             has_claimed |= self._claim_range(runner)
 
-        # If handler calls are failing here, give other processes a new head start: after every claim while they are
-        # seen at work, and otherwise once this process runs out of work.
+        # A process whose handler calls are failing waits before it claims, so that healthy ones can claim first. Start that
+        # wait again after every claim if others are seen at work, and otherwise once this process runs out of work.
         if runner.standby.claims_singly or not (has_claimed or runner.busy):
             runner.standby.step_back.end_turn()
         return has_claimed
@@ -75,7 +78,8 @@ class StreamClaimer:
         """
         assert runner.group is not None
 
-        # If the reply is lost, the next attempt must know that the finished range may be committed.
+        # Set `end_was_sent` first. If the reply is lost, the next attempt may find the finished range's lease deleted by
+        # this one, and must not conclude that another worker has taken it.
         finished_range = runner.finished_ranges[0] if runner.finished_ranges and runner.consumer.key is None else None
         end_was_sent_before = finished_range is not None and finished_range.end_was_sent
         if finished_range is not None:

@@ -6,8 +6,9 @@ until the transaction that took the missing position has ended. Entries routed a
 pgbus_stream_routed until the cursor passes them, so no entry is routed twice. Each step is one transaction that locks
 the cursor.
 
-`fence.py` learns from observations when a gap may be passed. The cursor stores one of them (`pending_head`,
-`pending_xid`), so that other workers can use it too.
+`fence.py` learns from observations when a gap may be passed. An observation pairs the last issued position (`head`) with a
+newer transaction id. It is proven once all older appends have ended, and the gaps up to that position are then final. The
+cursor stores one observation (`pending_head`, `pending_xid`), so that other workers can use it too.
 """
 
 from __future__ import annotations
