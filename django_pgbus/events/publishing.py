@@ -213,7 +213,7 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
     rows = sql.PUBLISH_ONE.tuples(
         id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
     )
-    # The notification tells workers the queue position at which the new jobs of each level begin.
+    # The notification tells workers at which position the new jobs begin, for each level (a queue and a priority).
     lowest_positions: dict[Level, int] = {}
     for position, queue, job_priority in sorted(rows, reverse=True):  # Each level's lowest position is assigned last.
         lowest_positions[Level(queue, job_priority)] = position

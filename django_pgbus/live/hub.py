@@ -27,12 +27,13 @@ from django_pgbus.worker.loops.listener import ListenLoop
 T = TypeVar("T")
 
 POLL_SECONDS: Final = 0.5
-# The shortest time between two polls of a feed. It exceeds the time for which a busy producer skips notifications.
+# The shortest time between two polls of a feed. After a notification, a busy producer briefly sends no more. This time is
+# longer than that, so the next poll finds the entries that were not announced.
 MIN_POLL_SECONDS: Final = 0.1
 IDLE_SECONDS = 10.0
 # An open response ends after this time at most, so that the client's next request is authorized again.
 MAX_RESPONSE_SECONDS = 60.0
-# The limit if the process cannot tell when its server stops, because the server would wait for the response.
+# A web server that is stopping waits for its open responses. If the process cannot notice that stop, they end this soon.
 UNWATCHED_RESPONSE_SECONDS = 5.0
 KEEPALIVE_SECONDS = 15.0
 STALLED_SECONDS = 10.0  # A client that accepts no data for this long is disconnected.

@@ -94,7 +94,8 @@ class State:
     failed: int = 0
     message: str = ""
     job_id: int | None = None
-    state: str = ""  # Only Celery tasks have one. The field names are part of an update's id, so keep them.
+    # Celery's name for the status, or "". An update's id is a checksum of the repr, so renaming a field changes every id.
+    state: str = ""
     info_text: str = ""  # stands for `info` in comparisons, which not every value supports
     info: Any = field(default=None, compare=False, repr=False)
     value: Any = field(default=None, compare=False, repr=False)

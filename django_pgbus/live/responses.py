@@ -202,8 +202,8 @@ async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[b
                 # advance, from a range that grows with the number of clients. It is renewed when that has grown by half.
                 chunk += _spread_retry(request, clients)
                 clients_for_next_retry = 1.5 * max(clients, RECONNECTS_PER_SECOND * MIN_SPREAD_SECONDS)
-            # A stopping server ends all responses together. It is checked only here, so that the short delay above does
-            # not replace the one that was sent in advance.
+            # A stopping server ends all responses together, so their browsers must keep the long delay that was sent in
+            # advance. That is why this check comes only after the short delay for a response that ends alone.
             is_last = is_last or server_stopping.done()
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"

@@ -121,8 +121,8 @@ class Examiner:
         payload = prepare_call(task, job.args, job.kwargs)
         # Ordered jobs of all tasks form one group, so that they get their ids in the order of the messages.
         is_ordered = rules.keeps_order(task)
-        # A job that arrives after its deadline still takes its key or slot. A fresh job can take that from an expired
-        # holder, but not if one statement inserts both. Late jobs therefore form their own group.
+        # A job that has expired on arrival still takes its uniqueness key or concurrency slot. A newer job can take that
+        # away from an expired job, but not if one statement inserts both. Expired jobs therefore form their own group.
         is_late = job.expires_at is not None and job.expires_at <= self._now
         group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after, is_late)
         document = self._document(job.context, message)

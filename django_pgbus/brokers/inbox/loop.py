@@ -6,7 +6,9 @@ broker's status from time to time. One `InboxLoop` stores the batches of all inb
 saves each inbox's state for operators.
 
 Messages are "dropped" if the broker's retention deletes them unread, and "lost" if the broker no longer has them although
-it should, as after a power cut.
+it should, as after a power cut. A sequence is a message's number in the broker.
+
+Each database has a random identity, which the broker's subscription records, so that two databases cannot share one.
 """
 
 from __future__ import annotations
@@ -298,7 +300,8 @@ class Fetcher(Loop):
                 f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
             )
         broker_ids = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
-        # The broker once had these messages, so it has lost data if their sequences are gone or name other messages.
+        # The broker once had these messages. It has lost data if its stream now ends before them, or has given their
+        # sequences to other messages. `recover()` then moves the subscription back, and returns True.
         if transport.recover(subscription, [broker_id for broker_id in broker_ids if broker_id]):
             # Forget the old ids and sequences, or the next check would report the same loss again.
             self._known_inbox = known = KnownInbox(known.identity, known.is_new)

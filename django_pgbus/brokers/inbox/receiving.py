@@ -1,8 +1,11 @@
 """
 Store batches of messages. A message's id and its effect are always written in the same transaction.
 
-A batch normally takes one transaction. Each further task whose enqueue locks keys gets its own, because keys are in lock
-order only within one statement. A transaction that fails is split in halves, until the message at fault is alone.
+A batch normally takes one transaction. But enqueuing some tasks locks keys, such as those of concurrency limits. One
+statement locks its keys in a fixed order, whereas two in the same transaction could deadlock with another process. So a
+transaction has at most one such statement.
+
+A transaction that fails is split in halves, until the message at fault is alone.
 """
 
 from __future__ import annotations
@@ -89,7 +92,8 @@ def store_again(inbox: InboxConfig, message: Incoming) -> str:
     """
     Store a message whose dead letter was redriven, and return its outcome. Raises MessageRefused if it is still refused.
 
-    A second id is recorded for it, so that the message takes effect once even if this job runs twice.
+    The message's own id was recorded with its dead letter, so it would count as a duplicate. A second id is recorded
+    instead, by which the message takes effect only once even if this job runs twice.
     """
     verdict = Examiner(inbox).examine(message)
     if isinstance(verdict, RefusedMessage):

@@ -277,7 +277,8 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
 def _stream_status(stream: dict[str, Any], server_max_payload: int) -> BrokerStatus:
     config = stream["config"]
     state = stream["state"]
-    # The status reports this limit only if it deletes messages. With this option, a full subject refuses new ones instead.
+    # Report the limit on messages per subject only if it deletes old ones. With `discard_new_per_subject`, a full subject
+    # refuses new messages instead, which loses nothing.
     per_subject = None if config.get("discard_new_per_subject") else _limit(config["max_msgs_per_subject"])
     last_stored_at = nanoseconds(state["last_ts"] if state["last_seq"] else stream["created"])
     return BrokerStatus(
@@ -345,7 +346,8 @@ async def recover(connection: NatsConnection, subscription: BrokerSubscription, 
 
     highest_seen = max([delivered, *(message.sequence for message in seen_messages)])
     is_lost: bool = highest_seen > stream["state"]["last_seq"]
-    # Comparing times downloads messages. Once per connection is enough, because a loss interrupts the connection's calls.
+    # Comparing times downloads messages, so do it only once for each connection. A broker that loses data is unavailable
+    # meanwhile, so a connection whose calls have kept working has missed no loss.
     if not is_lost and subscription not in connection.prepared.checked_for_loss:
         is_lost = any([await _is_replaced(connection, stream, message) for message in seen_messages])
     if is_lost and delivered:  # A consumer that has delivered nothing cannot skip anything.
