@@ -125,8 +125,9 @@ class Enqueue(Action):
         """Enqueue the job. The log entry names the task and the job, but no argument."""
         task = data["task"]
         with errors_as_refusals(f"enqueue {task.module_path}"), transaction.atomic(using=database()):
-            task_result, is_announced = _enqueue(data, request.task_options)
-            created = is_announced or merging_rule(task) is not None  # Each debounced call is a job, announced or not.
+            task_result, was_signal_sent = _enqueue(data, request.task_options)
+            # Each debounced call counts as a new job, even if `task_enqueued` was not sent for it.
+            created = was_signal_sent or merging_rule(task) is not None
             job = _stored_job(task_result)
             document = {"id": job.id, "task": job.task, "queue": job.queue, "state": job.state, "due_at": job.due_at}
             params = {**document, "time": formatting.timestamp(job.due_at)}
@@ -145,7 +146,7 @@ class Enqueue(Action):
 
 
 def _enqueue(data: Data, options: Data) -> tuple[AnyTaskResult, bool]:
-    """Return the job's result, and whether the job is new. The backend checks the arguments before it runs any SQL."""
+    """Return the job's result, and whether `task_enqueued` was sent. The backend checks the arguments before any SQL."""
     new_ids: list[str] = []
 
     def remember(task_result: AnyTaskResult, **kwargs: Any) -> None:

@@ -73,8 +73,9 @@ def stand_in_for(entry: type[Entry]) -> Any:
         A project can patch a class only after importing it. From then on, the stand-in must not answer in place of the
         page, or it would bypass the patch.
         """
-        # Projects patch `PgbusAdmin` before Django builds its URLs, so checking for that when `urls` is read is early
-        # enough. `__class__` checks too, so that `isinstance(stand_in, PgbusAdmin)` is true once that class is imported.
+        # Most attributes ask only whether the page's module is imported. Two ask about that of `PgbusAdmin` instead:
+        # - `urls`, which is early enough, because projects patch `PgbusAdmin` before Django builds its URLs;
+        # - `__class__`, so that `isinstance(stand_in, PgbusAdmin)` is true once that class is imported.
         module = BASE_MODULE if name in {"urls", "__class__"} else page_module
         return module in sys.modules
 

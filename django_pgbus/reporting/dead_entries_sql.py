@@ -8,7 +8,8 @@ from django_pgbus.streams.stats_sql import HAS_FAILED
 # `state`, and so is left out. A filter that is not set is passed as NULL, '' or an empty array.
 #
 # Returns one row for each group, with its `ids`, the latest failure first. Every row also has the page's size (`scanned`)
-# and its lowest id (`edge`). If no entry matched, one row has only those two.
+# and its lowest id (`edge`). The caller needs those two to continue even if no entry matched, so the LEFT JOIN
+# then returns one row that has nothing else.
 ENTRY_GROUPS = Statement(
     sql=f"""
     WITH page AS MATERIALIZED (

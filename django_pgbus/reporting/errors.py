@@ -223,8 +223,8 @@ def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:
     scan = TableScan(state=state_of(filter.error_group))
     if not ids:
         return set()
-    # A bulk cancellation sets `or_when`, so that its search also accepts jobs that have failed again after `until`.
-    # Applying `until` to their last failure here would drop those jobs again.
+    # With `or_when`, as in a bulk cancellation, the search has accepted jobs whose last failure is later than `until`.
+    # The statement below compares `until` with that last failure, and would drop them.
     if filter.or_when:
         filter = replace(filter, until=None)
     scan.advance(filter, max_tracebacks=len(ids), among=ids)

@@ -2,6 +2,7 @@
 The read-only statements that group failed jobs by their errors. Each one reads a bounded number of rows.
 
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that its columns are computed only once.
+A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
 """
 
 from django_pgbus.postgres import Statement
@@ -72,7 +73,8 @@ _LETTERS_OF_PERIOD = """
       AND %(ids)s::bigint[] IS NULL
 """
 
-# `beyond`: the time of the first dead letter that is more than `reach` rows away, if there is one.
+# `beyond`: the time of the first dead letter that is more than `reach` rows past the previous statement's end, if there is
+# one. `_NEXT_LETTERS` sorts no row that is older than this.
 _BEYOND = """
     SELECT at FROM letters WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
     ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
@@ -101,13 +103,15 @@ _NEXT_LETTERS = """
     UNION ALL
     (SELECT * FROM letters WHERE at = (SELECT at FROM beyond) ORDER BY id DESC LIMIT %(reach)s::int + 1)
 """
-# Given ids have their own branch. Ordered by time, they would be sought in the whole index on `died_at`.
+# The dead letters in `ids`. They have their own branch, because ordering them by time would make PostgreSQL search the
+# whole index on `died_at` for them.
 _GIVEN_LETTERS = """
     SELECT id, task, queue, died_at, true
     FROM pgbus_dead_letters
     WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
 """
-# A delayed job has no column for the time of its failure. One that is only scheduled or snoozed belongs to no group.
+# The next delayed jobs by id. Their time is NULL, because the table has no column for when a job failed. Only a job that
+# waits for a retry is a `candidate`: one that is scheduled or snoozed belongs to no error group.
 _NEXT_DELAYED_JOBS = """(
     SELECT id, task, queue, NULL, reason = 'retry'
     FROM pgbus_delayed
@@ -117,9 +121,11 @@ _NEXT_DELAYED_JOBS = """(
     ORDER BY id DESC LIMIT %(reach)s::int + 1
 )"""
 
-# `kept`: of the next `reach` rows, up to `most` failed jobs of the filter's task and queue, for parsing.
-# Those rows are `wanted`. The last row that was read is kept even if it is not wanted, because the next statement continues
-# from it. `n` numbers the rows that were read, and `final` marks the last row of the table.
+# `kept`: the rows whose tracebacks will be parsed. Of the next `reach` rows, these are the first `most` that are `wanted`,
+# which means failed jobs of the filter's task and queue.
+#
+# The last row that was read is kept even if it is not wanted, because the next statement continues from it. `n` numbers
+# the rows that were read, and `final` marks the last row of the table.
 _KEPT = f"""
     SELECT id, at, n, final, wanted
     FROM (
@@ -140,7 +146,9 @@ _FIRST_FAILED_AT = _as_timestamp(
 )
 
 # `failures`: the last error of each wanted job, when it happened (`at`), and when the job first failed with the same
-# exception class (`first`). `#>` and `OFFSET 0` make PostgreSQL decompress each error history once, not once per use.
+# exception class (`first`). A delayed job takes `at` from its last error or, if that has no valid time, from its enqueue.
+#
+# `errors #> '{}'` is a decompressed copy of `errors`. With `OFFSET 0`, PostgreSQL makes it once, and not once per use.
 _FAILURES = f"""
     SELECT id, task, coalesce(errors -> -1 ->> 'exception', '') AS exception,
            worker, coalesce(location, '') AS location,

@@ -69,8 +69,7 @@ def _csv_cell(value: Any) -> str:
     if isinstance(value, datetime):
         return aware(value).astimezone(UTC).isoformat()
     if isinstance(value, str) and value:
-        text = _FORMULA_START.sub(
-            "'", escaped(value)
-        )  # A leading apostrophe makes a spreadsheet read a formula as text.
+        # A leading apostrophe makes a spreadsheet read a formula as text.
+        text = _FORMULA_START.sub("'", escaped(value))
         return '"' + text.replace('"', '""') + '"'
     return str(value)

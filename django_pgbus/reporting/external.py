@@ -84,7 +84,8 @@ def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
         ids_by_source[tasks.source].update(filter(_is_storable, tasks.ids))
     readings = {source: source.read(ids) if ids else {} for source, ids in ids_by_source.items()}
 
-    # A chain may not have reached any of a result's tasks yet, and then its source knows none of them.
+    # If a source knows none of a result's tasks, they may belong to a chain that has not reached them yet. Ask whether the
+    # task that produces the value is still to be sent, to tell such a result from an unknown one.
     unsent_by_source: dict[Source, set[str]] = defaultdict(set)
     for tasks in followed:
         if tasks.may_be_sent_later and readings[tasks.source].keys().isdisjoint(tasks.ids):

@@ -35,8 +35,10 @@ HELD_KEYS = Statement(
 
 # --- The parts of `STUCK_KEYS`, in the order in which they run ----------------------------------------------
 
-# `held`: the keys that are held, and `since` when no job has taken them. These are the concurrency keys among the first
-# `reach` slots, each with one `holder`, and the uniqueness keys that the first `reach` parked jobs wait for.
+# `held`: the keys that are held. `since` is when a job last took the key, or one of its slots.
+#
+# To bound the work, this reads only the concurrency keys among the first `reach` slots, each with one `holder`, and the
+# uniqueness keys that the first `reach` parked jobs wait for. Both are read in the order of their index.
 _HELD = """
     SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
     FROM (
@@ -57,7 +59,8 @@ _HELD = """
 """
 
 # `blocking`: the held keys that no job has taken for `age`, although a due job has been parked for them that long. That
-# `waiter` is the oldest of the 20 jobs that are next in turn, and `seconds` is its wait since the key was taken.
+# `waiter` is the oldest of the 20 jobs that are next in turn, so that a long backlog is not read. `seconds` is how long
+# it has waited since the key was last taken.
 _BLOCKING = """
     SELECT held.*, waiter.id AS waiter, waiter.task,
            extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
@@ -78,6 +81,7 @@ _BLOCKING = """
       AND held.since < statement_timestamp() - %(age)s::interval
 """
 
+# `usual`: each task's average run time, from the rows that hold its totals.
 _AVERAGE_RUN_TIMES = """
     SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
     FROM pgbus_run_counts
@@ -85,8 +89,12 @@ _AVERAGE_RUN_TIMES = """
     GROUP BY task
 """
 
-# `stuck`: the blocking keys whose wait has no ordinary explanation. A key is left out if the wait is no longer than three
-# average runs of the waiting task, if its holder is a dead letter that halts it, or if an override of 0 has paused it.
+# `stuck`: the blocking keys whose wait has no ordinary explanation. The three conditions leave a key out if:
+#
+#   1. the wait is no longer than three average runs of the waiting task,
+#   2. its holder is a dead letter, which halts it, or
+#   3. an override of 0 has paused it. `IS NOT TRUE` keeps a key that has no override.
+#
 # The averages are looked up in a JSON map, because the planner expects few keys and would join each one to every task.
 _STUCK = """
     SELECT blocking.*

@@ -5,7 +5,7 @@ from django_pgbus.postgres import Statement
 NOW = Statement(sql="SELECT extract(epoch FROM statement_timestamp())::float8 AS epoch")
 
 # The tasks, queues and last exception classes of the newest `limit` jobs of each table. They supply the correct
-# spellings for a filter that has found nothing.
+# spellings for a filter that has found nothing. `errors` is a JSON array of failed attempts, so -1 selects the last.
 RECENT_NAMES = Statement(
     sql="""
     SELECT DISTINCT task, queue, exception

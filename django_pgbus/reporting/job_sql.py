@@ -1,4 +1,8 @@
-"""The read-only statements that read the payloads of listed jobs."""
+"""
+The read-only statements that read the payloads of listed jobs.
+
+A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is its last error.
+"""
 
 from django_pgbus.postgres import Statement
 
@@ -26,7 +30,7 @@ PAYLOADS = Statement(
 )
 
 # Reads what is needed to tell how many attempts these delayed or parked jobs have left. A job's own options, such as its
-# `max_attempts`, stand at the start of its payload.
+# `max_attempts`, stand at the start of its payload, so the rest is not loaded.
 ATTEMPTS = Statement(
     sql="""
     SELECT id, task, topic, event_id, attempts, constraints::text, left(payload::text, 2000) AS payload_start

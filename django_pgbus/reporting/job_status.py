@@ -36,7 +36,8 @@ Text = str | Promise
 
 # A receive() without a timeout is stored with a due time about thirty years ahead.
 NEVER_DUE: Final = timedelta(days=25 * 365)
-# Workers keep a released job's due time a moment ahead until its turn comes. A later due time is the job's own.
+# If an operator releases a job's slot, workers keep its due time a moment ahead, so that the jobs parked before it run
+# first. A due time that is further ahead than this is a real delay.
 RELEASED_DUE_WITHIN: Final = timedelta(seconds=5)
 
 

@@ -77,8 +77,9 @@ def _awaited_keys(waits_for: str, names_table: str) -> list[str]:
     return [_busy_keys(first_waiters, waits_for, names_table), _busy_keys(sampled_waiters, waits_for, names_table)]
 
 
-# About 500 pages (of 8192 bytes) of parked jobs, as a percentage of the table. They reveal a large backlog that lies beyond
-# the first `reach` jobs of the index.
+# A sample of the parked jobs. It reveals a key with a large backlog that lies beyond the first `reach` jobs of the index.
+# TABLESAMPLE takes a percentage, which is computed to cover about 500 pages of 8192 bytes. With REPEATABLE, repeating a
+# search reads the same sample.
 _SAMPLED_WAITERS = """
     SELECT waits_for, key
     FROM pgbus_blocked_executions TABLESAMPLE SYSTEM (
@@ -94,8 +95,8 @@ _OLDEST_WAITERS = """
     WHERE %(by_wait)s::bool AND waits_for = 'semaphore' AND due_at IS NULL
 """
 
-# Besides the tables of keys, slots and parked jobs are read, so that a mass of idle keys does not hide those
-# that hold up work.
+# The first `reach` rows of a table of keys may all be idle keys. So also search the slots and the parked jobs, which name
+# the keys that hold up work.
 _KEY_SOURCES = [
     *(_named_keys(table, order) for table, order in _KEY_TABLES.items()),
     _busy_keys(

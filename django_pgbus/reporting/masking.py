@@ -137,7 +137,7 @@ class Codes(dict[str, Code]):
     """
     A cache for `code_at()`, since a failed import is slow. `scan_sql.CANDIDATES` computes the same keys.
 
-    A handler is cached once for all topics, so the cached one has the sensitive keys of every topic.
+    A handler is cached once, with the sensitive keys of every topic. `of()` narrows them to those of the job's topic.
     """
 
     def __init__(self) -> None:
@@ -170,7 +170,7 @@ def _code_for_any_topic(path: str, topic: str | None, event_id: UUID | None) -> 
         return Code("task", task_at(path))
 
     if topic is not None and kind_of(topic) == "entry":
-        stream_declarations.import_groups()  # This imports the other readers.
+        stream_declarations.import_groups()  # The stream's other groups may declare sensitive keys too.
         stream, _, group = topic.partition("/")
         return Code("entry", consumer_of(stream, group, path), stream_declarations.sensitive_keys(stream))
     return handler_for_any_topic(path)
@@ -178,7 +178,7 @@ def _code_for_any_topic(path: str, topic: str | None, event_id: UUID | None) -> 
 
 def handler_for_any_topic(path: str) -> Code:
     """Import the handler that a job names, with the sensitive keys of every topic."""
-    stream_declarations.import_groups()  # This imports the other readers, including the handlers of events.
+    stream_declarations.import_groups()  # This also imports the other handlers, which may declare sensitive keys too.
     return Code("handler", handler_at(path), event_declarations.sensitive_keys(topic=None))
 
 

@@ -3,9 +3,11 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats_sql import RUNNING_IDS
 
-# Lists the jobs that a live worker has held for longer than `age`, longest first. An operator can take a
-# running job's uniqueness key away, so `holds_key` is read from the keys. An `until_finished` key belongs to a
-# batch, whose id may equal the job's. `RUNNING_IDS` selects the ids of a bounded number of leased jobs.
+# Lists the jobs that a live worker has held for longer than `age`, longest first.
+#
+# `holds_key` says whether the job holds a uniqueness key. The job's own row cannot tell, because an operator may have
+# released the key. Keys with the strategy 'until_finished' are ignored: their `message_id` is the id of a batch, which
+# may equal a job's id by chance.
 LONG_JOBS = Statement(
     sql=f"""
     SELECT job.id, job.task, job.topic, job.constraints::text AS constraints,
@@ -25,7 +27,8 @@ LONG_JOBS = Statement(
 
 # For each concurrency key, finds the most frequent last error among the first `limit` holders that wait for a retry, and
 # one job that has it. `queues` are those of all these holders. A job that waits for a retry is in `pgbus_delayed`, and
-# `errors` has an element for each failure.
+# `errors` has an element for each failure. `OFFSET 0` makes PostgreSQL look each holder up by its id, instead of joining
+# the whole table.
 HOLDERS_ERRORS = Statement(
     sql="""
     SELECT wanted.key, commonest.id, commonest.exception, commonest.queues

@@ -3,7 +3,7 @@
 from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement
 
-# Name the optional features that have no rows, each by the model of its admin page.
+# Name the optional features that have no rows, each by the model of its admin page. The menu hides unused features.
 EMPTY_FEATURES = Statement(
     sql="""
     SELECT feature.model
@@ -21,7 +21,8 @@ EMPTY_FEATURES = Statement(
 # `limit` tasks with the most in the last hour (`recent`), then in all (`number`). `all_recent` and `total` sum up all tasks.
 #
 # `exception` is the task's commonest last error, and `is_mixed` says whether it has others. An error history can be large,
-# so only the newest `sample` dead letters of each returned task are read for these two.
+# so only the newest `sample` dead letters of each returned task are read for these two. `OFFSET 0` makes PostgreSQL look
+# each of them up by its id. `IS NOT TRUE` lets every row pass if `within` is NULL.
 DEAD_TASKS = Statement(
     sql="""
     WITH newest AS MATERIALIZED (
@@ -53,7 +54,8 @@ DEAD_TASKS = Statement(
     """
 )
 
-# Count the halted and the paused keys, and check whether any circuit breaker is open.
+# Count the halted and the paused keys. Also check whether any circuit breaker is open, so that the overview can skip its
+# query for breakers if none is.
 STOPPED_AND_BREAKERS = Statement(
     sql=f"""
     SELECT stopped.*, EXISTS (SELECT FROM pgbus_breakers WHERE opened_at IS NOT NULL) AS has_open_breaker

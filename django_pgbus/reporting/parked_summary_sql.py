@@ -2,9 +2,11 @@
 
 from django_pgbus.postgres import Statement
 
-# Returns `limit` of these parked jobs. The tasks take turns, the most frequent first. `number` counts the jobs of the row's
-# task, and `total` all the jobs. `oldest` is their longest wait in seconds. It leaves out the jobs with a `due_at`, which
-# may not run yet and so are not waiting for their key.
+# Returns `limit` of these parked jobs: the first job of each task, the most frequent task first, then the second of each,
+# and so on. A few rows thus cover as many tasks as possible.
+#
+# `number` counts the jobs of the row's task, and `total` all the jobs. `oldest` is their longest wait in seconds. It leaves
+# out the jobs with a `due_at`, which may not run yet and so are not waiting for their key.
 PARKED_BY_TASK = Statement(
     sql="""
     SELECT id, task,

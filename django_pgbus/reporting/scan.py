@@ -47,7 +47,7 @@ MAX_SHRINK_FACTOR: Final = 4
 MAX_FETCHED_ROWS: Final = 1_000
 MAX_FETCHED_BYTES: Final = 4 * 1024 * 1024
 MAX_INDEXED_ROWS: Final = 200_000  # A table with this many jobs in the period is scanned by id instead.
-MAX_LINKED_ROWS: Final = 50_000  # the same for a batch, an event, a key, a queue or a kind of job
+MAX_LINKED_ROWS: Final = 50_000  # A batch, event, key, queue or kind with this many jobs is also scanned by id.
 STEP_TIMEOUT_MS: Final = 1_000
 SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
 COMMIT_MARGIN: Final = timedelta(seconds=1)  # A job gets its timestamp before its transaction commits.
@@ -389,9 +389,9 @@ class _Indexes:
 
     def _read(self) -> IdsByPlace:
         ids: IdsByPlace = {}
-        linked_ids = self._linked_ids()
-        if linked_ids is not None and len(linked_ids) < MAX_LINKED_ROWS:
-            ids = dict.fromkeys(self._places, sorted(linked_ids))
+        indexed_ids = self._ids_from_best_index()
+        if indexed_ids is not None and len(indexed_ids) < MAX_LINKED_ROWS:
+            ids = dict.fromkeys(self._places, sorted(indexed_ids))
 
         if "running" in self._states and "ready" not in self._states:
             # Running jobs are usually the oldest in their queue, so a scan by id would reach them last.
@@ -415,7 +415,7 @@ class _Indexes:
             elif arrivals[place]:
                 ids[place] = sorted({*ids[place], *arrivals[place]})
 
-    def _linked_ids(self) -> list[int] | None:
+    def _ids_from_best_index(self) -> list[int] | None:
         """Return the ids that the index of the most selective filter finds, or None if no filter has an index."""
         filter = self._filter
         if filter.event:

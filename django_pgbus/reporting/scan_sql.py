@@ -1,7 +1,7 @@
 """
 The read-only statements of the job search in `scan.py`. Each one reads a bounded number of rows.
 
-A job is in one of five tables, its place. All job ids come from one sequence, so the primary keys order the jobs
+A job's place is the one of five tables that holds it. All job ids come from one sequence, so the primary keys order the jobs
 across the tables. In each step of a search, `WINDOW` chooses a range of ids, and `CANDIDATES` reads that range from all
 tables in one snapshot, so a job that moves between tables is found once.
 
@@ -59,8 +59,10 @@ def _ids_from_index(condition: str, *, index_order: str, parked_condition: str =
     return Statement(sql=f"SELECT {' || '.join(arrays)} AS ids")
 
 
-# Each `OF_*` statement returns all jobs that can match one filter, unless there are `limit` or more. They compare with a
-# range instead of using equality, so that only the intended index can provide the sort order (see `batches/sql.py`).
+# Each `OF_*` statement returns all jobs that can match one filter, unless there are `limit` or more.
+#
+# `BETWEEN value AND value` means equality. With `=`, PostgreSQL would drop that column from the sort order, and might then
+# walk the whole primary key instead of the column's own index.
 OF_BATCH = _ids_from_index("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", index_order="batch_id, id")
 OF_EVENT = _ids_from_index("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", index_order="event_id, id")
 OF_EVENTS = _ids_from_index("event_id IS NOT NULL", index_order="event_id")
@@ -208,7 +210,7 @@ _MATCHES_PERIOD = f"""
              AND tstzrange(%(since)s::timestamptz, %(until)s::timestamptz) @> ({_ENQUEUED_OR_FIRST_FAILED_AT})))
 """
 
-# The last error (`errors -> -1`) has this class, given as a dotted path or as the part after the last dot.
+# The last of the job's errors (`errors -> -1`) has this class, given as a dotted path or as the part after the last dot.
 _MATCHES_EXCEPTION = """(
     %(exception)s::text = '' OR %(exception)s::text IN (
         job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1)))
@@ -241,16 +243,20 @@ _SEARCHED_PAYLOAD = """
          THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
          ELSE concat(job.payload -> 'payload', job.payload -> 'headers', job.payload -> 'external_id') END
 """
-# The keys of the messages that a workflow receives. The condition is computed once, and spares the lookup for all jobs below
-# the first workflow in the range.
+# The keys of the messages that a workflow receives. PostgreSQL computes `min(job_id)`, the first workflow from `low` on,
+# only once. A job with a lower id has no steps, so the CASE spares it the lookup.
 _SEARCHED_MESSAGE_KEYS = """
     CASE WHEN (SELECT min(job_id) FROM pgbus_steps WHERE job_id >= %(low)s::bigint) <= job.id
          THEN (SELECT string_agg(key, ' ') FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive') END
 """
 
 # For a job whose code declares nothing sensitive: whether its names, keys, errors and arguments match all `patterns`.
-# Two kinds of jobs pass unchecked, so that Python decides. One has \u escapes in its JSON, which the patterns would miss and
-# which can make the JSON operators fail. The other has sensitive values of its own, by its options or its keys.
+#
+# A job passes unchecked, so that Python decides, if:
+#   - its JSON has \u escapes, which the patterns would miss and which can make the JSON operators fail,
+#   - it was enqueued with a `sensitive` option of its own, or
+#   - its payload has a key that is named like a credential (`QUOTED_NAME_PATTERN`).
+#
 # A payload does not name its positional arguments, so the code's `parameters` ("order_id= user= ") are searched as well.
 _JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT = rf"""
     CASE

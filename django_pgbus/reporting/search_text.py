@@ -320,8 +320,8 @@ def _sql_patterns_of_pair(name: str, value: Any) -> list[str]:
 
     text = _as_text(value)
     by_name = _sql_pattern(f"{name}={text}")
-    item_start = '[[,] ?"?'
-    # The pattern for a long value covers only its beginning.
+    item_start = '[[,] ?"?'  # "[" or ",", and perhaps a space and a quotation mark
+    # The pattern for a long value covers only its beginning, so it cannot require the item to end there.
     item_end = '"?[],]' if len(text) <= MAX_PRESELECTED_CHARACTERS else ""
     return [by_name, item_start + _sql_pattern(text) + item_end]
 

@@ -51,7 +51,12 @@ def declared_names() -> set[str]:
 
 
 def _other_task_paths(path: str, view: known.View) -> set[str]:
-    """Return the paths that the task at `path` had before or after a rename. Another task may have taken one of them."""
+    """
+    Return the paths that the task at `path` had before or after a rename.
+
+    Another task may have taken one of them. So leave out every path that is declared in the most current release that
+    declares `path`.
+    """
     first_name = view.identity("task", path).traced_first_name
     paths = {name for name, identity in view.identities("task").items() if identity.traced_first_name == first_name}
     versions = (release.declared("task") for release in view.releases)

@@ -215,7 +215,7 @@ class JobAction:
 
         `record` writes the admin's log entries. It is called inside each transaction, so the log always matches the changes.
         """
-        for jobs in self._transactions(self.select(ids, terms, tally)):
+        for jobs in self._split_into_transactions(self.select(ids, terms, tally)):
             outcomes = retrying(partial(self._change_and_record, jobs, terms, record))
             tally.add(outcomes)
 
@@ -228,7 +228,7 @@ class JobAction:
                 _record_effects(jobs, outcomes, record)
             return outcomes
 
-    def _transactions(self, jobs: Sequence[ListedJob]) -> list[list[ListedJob]]:
+    def _split_into_transactions(self, jobs: Sequence[ListedJob]) -> list[list[ListedJob]]:
         """Return the jobs in groups that can each be changed in one transaction."""
         if self.one_job_per_transaction:
             return [[job] for job in sorted(jobs, key=lambda job: job.id)]
@@ -265,7 +265,7 @@ def _count_parked(ids: Sequence[int], larger_selection: JobFilter | None) -> Cou
     """Count the parked jobs among `ids` or, if those are only its first matches, in `larger_selection`."""
     if larger_selection is None:
         return parked_among(ids)
-    if len(larger_selection.states) <= 1:  # The caller has checked that "parked" is among them, so all jobs are parked.
+    if len(larger_selection.states) <= 1:  # The caller has checked for "parked", so that is the only state.
         return Count(len(ids), more=True)
     # The parked jobs may all be older than those in `ids`, so they need a scan of their own.
     parked_ids, has_more = first_matches(replace(larger_selection, states=("parked",)))

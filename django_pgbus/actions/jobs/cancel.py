@@ -71,7 +71,8 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
 
     already_forced = interrupted_ids(ids) if force else set()
     ids_to_cancel = [id for id in ids if id not in already_forced]
-    # With `recover`, a job whose lease has expired is archived at once. Other running jobs are only marked.
+    # A running job is only `marked` for its worker to stop, unless its lease has expired (`recover`). If the operator chose
+    # a debounced call on purpose, also cancel the job into which that call was merged (`merged_calls`).
     result = operations.cancel(ids_to_cancel, force=force, recover=True, merged_calls=not terms.bulk)
     with_unresponsive_worker = abandoned_ids(result.marked)
 

@@ -54,10 +54,12 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield LEFT_ITS_BATCH, redriven.members
 
     masked_names = key_masking.key_names_of_jobs(sorted(redriven.refused)) if redriven.refused else {}
-    halting_ids = _halting(redriven.refused)
+    halting_ids = _ids_that_halt_keys(redriven.refused)
     for id, refusal in redriven.refused.items():
         reason = _describe_refusal(refusal, masked_names)
-        if id in halting_ids:  # The job that has the uniqueness key may wait behind this one, and so never free it.
+        # This dead letter halts its concurrency key. The job that holds its uniqueness key may be parked behind that halt,
+        # and would then never free the key, so tell the operator the ways out.
+        if id in halting_ids:
             text = gettext(
                 "%(reason)s. It still halts its concurrency key: discard it with Cancel (pgbus cancel %(id)s) to let the "
                 "later jobs run, or cancel the other job and retry again"
@@ -70,7 +72,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield NO_LONGER_DEAD, set(ids).difference(redriven.ids, redriven.refused, redriven.skipped)
 
 
-def _halting(ids: Collection[int]) -> set[int]:
+def _ids_that_halt_keys(ids: Collection[int]) -> set[int]:
     """Return those of the dead letters that halt their concurrency keys."""
     stored_rules = key_masking.job_columns(ids, "id", "constraints")
     limits = {id: constraints.parse_or_empty(text).get(OrderedLimit) for id, text in stored_rules}

@@ -25,39 +25,45 @@ def finished_ancestors(jobs: Sequence[JobDetails]) -> dict[int, list[JobDetails]
     of the job that made its call first.
     """
     ancestors_by_job: dict[int, list[JobDetails]] = {}
-    # For each job, the call whose parent is looked up next, and the creator that its payload names. A child that was stored
-    # without a creator is found through the batch of `gather()`, and so is a rerun of it.
-    links = {job.id: _link_of(job) for job in jobs}
-    in_batches = {job.id for job in jobs if job.batch_id or document.rerun_in(job.payload)}
-    links = {job_id: link for job_id, link in links.items() if link.creator or job_id in in_batches}
-    while links:
-        # The members of an ordinary batch have the workflow None.
-        workflow_by_call = children.parents_of_ended(link.call for link in links.values())
-        parent_ids = {job_id: link.creator or workflow_by_call.get(link.call) for job_id, link in links.items()}
+    # A job's parent is the creator that its payload names. If it names none, the parent is the workflow whose `gather()`
+    # made the job's batch. For a rerun, that is the batch of the first job. A job with neither has no parent.
+    level_by_job = {job.id: _level_of(job) for job in jobs}
+    ids_that_may_be_gathered = {job.id for job in jobs if job.batch_id or document.rerun_in(job.payload)}
+    level_by_job = {
+        job_id: level for job_id, level in level_by_job.items() if level.creator or job_id in ids_that_may_be_gathered
+    }
+    while level_by_job:
+        # The workflow is None for a member of a batch that no `gather()` has made.
+        workflow_by_call = children.parents_of_ended(level.call for level in level_by_job.values())
+        parent_ids = {
+            job_id: level.creator or workflow_by_call.get(level.call) for job_id, level in level_by_job.items()
+        }
         finished = {parent.id: parent for parent in stats.finished_jobs(sorted(set(filter(None, parent_ids.values()))))}
 
-        links = {}
+        level_by_job = {}
         for job_id, parent_id in parent_ids.items():
             if not parent_id:
                 continue
             if parent := finished.get(parent_id):
                 ancestors_by_job.setdefault(job_id, []).append(parent)
-                links[job_id] = _link_of(parent)
+                level_by_job[job_id] = _level_of(parent)
             else:  # The parent is not finished: it may be a dead letter. Do not list it, but go on to its own parent.
-                links[job_id] = _Link(parent_id, creator=None)
+                level_by_job[job_id] = _Level(parent_id, creator=None)
     return ancestors_by_job
 
 
-class _Link(NamedTuple):
+class _Level(NamedTuple):
+    """How far the climb from one job has got: the call whose parent is looked up next, and its creator if known."""
+
     call: int
     creator: int | None
 
 
-def _link_of(job: JobDetails) -> _Link:
+def _level_of(job: JobDetails) -> _Level:
     call = task_reruns.call_of(job)
     creator = document.options_in(job.payload).creator
     # A creator is older than its child. Any other id, as after a failover, could make the climb endless.
-    return _Link(call, creator if creator and creator < call else None)
+    return _Level(call, creator if creator and creator < call else None)
 
 
 def descendant_ids(ancestors_by_job: dict[int, list[JobDetails]], calls: set[int]) -> set[int]:

@@ -1,8 +1,9 @@
 """
 Decide which jobs of a selection are not run again, so that no work is enqueued twice.
 
-A task's job shares its call with its reruns, and the call is known by the first job's id. The work of a handler's job is
-the pair of its event and its handler.
+Two jobs of a task do the same work if one is a rerun of the other, or both are reruns of a third. They then make the same
+call, which is known by the first job's id. Two jobs of handlers do the same work if they have the same pair of an event
+and a handler.
 
 A selection is read in batches, and `kept` has the ascending ids that earlier batches will run again. Work is covered if a
 kept job does it, or if it has been run again since the confirmation was shown. In the admin, an earlier request may have

@@ -59,7 +59,7 @@ class BoundedChangeList(ChangeList):
         """Load one page of rows and attach their display data."""
         try:
             super().get_results(request)
-        except IncorrectLookupParameters:  # The page does not exist. Django would drop the search and the filters.
+        except IncorrectLookupParameters:  # No such page. Show the last, as Django would drop the search and filters.
             self.page_num = BoundedPaginator(self.queryset, self.list_per_page).num_pages
             super().get_results(request)
         assert isinstance(self.paginator, BoundedPaginator)

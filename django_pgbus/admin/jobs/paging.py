@@ -104,7 +104,7 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
     matches = count_matches(filter, COUNT_SECONDS, at_least=len(ordered.ids))
     if offset and not ordered.ids:  # The page is past the end, so show the last one.
         last_page = math.ceil(matches.number / PER_PAGE)
-        # If the count disagrees with the index, start over.
+        # Jobs may have changed between the two queries. If the count says that this page should have some, go to page 1.
         return ordered_page(search, filter, last_page if 0 < matches.number <= offset else 1)
 
     place = stats.STATES[filter.states[0]]  # An order covers only one table.

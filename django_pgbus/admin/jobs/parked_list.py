@@ -88,7 +88,7 @@ class ParkedList:
 
     def context(self, search: JobSearch, rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
         """Return the context that differs from that of other job lists. `rows` has the template row of each job."""
-        # Keys of different kinds can have the same name.
+        # A filter on a key's name is not enough, because a concurrency key and a uniqueness key can have the same name.
         is_one_key = "key" in search.values and len({job.waits_for for job in self.jobs}) == 1
         # A key's actions ignore the list's filters, so a list that shows only some of its jobs does not offer them.
         is_whole_key = is_one_key and search.values.keys() <= {"state", "key", "waits_for"}

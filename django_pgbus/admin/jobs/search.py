@@ -134,7 +134,7 @@ class JobSearch:
     def query_string(self, **changes: Any) -> str:
         """Return the query string of this search, with its "?". An empty value in `changes` removes a parameter."""
         values = {name: value for name, value in {**self.values, **changes}.items() if value}
-        # Without a state, these would pass for a URL of the former list of ready and running jobs.
+        # A URL with one of these filters and no state selects only ready and running jobs, so spell out `state=all`.
         if values.keys() & {"queue", "batch", "event", "kind"}:
             values.setdefault("state", ALL_STATES)
         return f"?{urlencode(values)}"

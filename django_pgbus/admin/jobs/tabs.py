@@ -53,8 +53,8 @@ def tabs(
     """
     Return the tabs that the user may view. `current` names the active tab.
 
-    The first tab would need the permission for `Message`, although the permission for any job table opens the list. So the
-    job list passes its own URL as `all_url`. It also passes its `search`, whose filters the tabs then keep.
+    By default, the tab "All" needs the permission for `Message`. The job list is open to a user who may view any job table,
+    so it passes its own URL for that tab as `all_url`. It also passes its `search`, whose filters the tabs then keep.
     """
     filters = search.values if search else {}
     kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}

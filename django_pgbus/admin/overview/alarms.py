@@ -32,10 +32,13 @@ def alarms(pages: Pages, data: OverviewData, user: Any) -> list[dict[str, str]]:
     problems += _long_job_problems(data.long_jobs or ())
 
     visible = [problem for problem in problems if problem.page in page_urls]
-    return [_alarm(problem, page_urls[problem.page], retry_urls.get(problem.page, "")) for problem in _folded(visible)]
+    return [
+        _alarm(problem, page_urls[problem.page], retry_urls.get(problem.page, ""))
+        for problem in _capped_per_code(visible)
+    ]
 
 
-def _folded(problems: Sequence[health.Problem]) -> Iterator[health.Problem]:
+def _capped_per_code(problems: Sequence[health.Problem]) -> Iterator[health.Problem]:
     """Yield the first problems of each kind, and one that counts the others of that kind."""
     by_code = defaultdict(list)
     for problem in problems:

@@ -137,7 +137,7 @@ def _run_cards(url: str, data: OverviewData) -> list[Card]:
 
 def _throughput_card(url: str, minutes: Sequence[Point], paces: Mapping[str, Pace]) -> Card:
     per_second = sum(pace.succeeded for pace in paces.values())
-    # The rate of a busy queue covers ten seconds, and that of a quiet or idle one the whole minute.
+    # The note is vague on purpose: a busy queue's rate covers ten seconds, and a quiet or idle one's the whole minute.
     note = gettext("measured within the last minute")
     card = _card(url, gettext("finished per minute"), formatting.decimal(per_second * formatting.MINUTE), note)
     return {**card, "line": _sparkline([minute.succeeded for minute in minutes]), "kind": "good"}

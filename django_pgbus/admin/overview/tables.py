@@ -71,7 +71,7 @@ def links_to_marked_tables(tables: Mapping[str, Table]) -> list[dict[str, str]]:
 
 
 def _is_marked(row: Mapping[str, Any]) -> bool:
-    if row.get("status") == "parked":  # A limit parks jobs when it works as intended.
+    if row.get("status") == "parked":  # The row is amber, but parked jobs only show that a limit works as intended.
         return False
     return row.get("kind") in RED_AND_AMBER_KINDS or bool(row.get("attention"))  # Only streams have "attention".
 

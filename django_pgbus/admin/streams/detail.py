@@ -192,7 +192,11 @@ def _actions_for(group: GroupState) -> list[Action]:
 
 
 def _count_waiting(group: GroupState, retrying: Count) -> Count:
-    """Count the group's retry entries that have not failed, but are snoozed or wait for an earlier entry with their key."""
+    """
+    Count the group's entries that have not failed, but are snoozed or wait for an earlier entry with their key.
+
+    `ready` and `running` count these together with the failed entries that await a retry, so subtract `retrying`.
+    """
     retry_entries = group.ready + group.running
     number = retry_entries.number - retrying.number
     if number <= 0 or retrying.more:  # If counting the failed ones has stopped, all the others may have failed too.

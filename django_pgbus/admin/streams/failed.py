@@ -227,14 +227,14 @@ def entry_context(
         "object_url": admin.url("change", stream.id),
         "decisions": [
             {"label": action.label, "url": admin.action_url(action, stream=stream.id, entry=entry.id, **query)}
-            for action, query in _decisions(entry)
+            for action, query in _applicable_actions(entry)
             if admin.may(request, action)
         ],
         **_masked_details(stream, entry, shows_payload=admin.has_all(request, entries.VIEW_PERMISSION)),
     }
 
 
-def _decisions(entry: FailedEntryDetail) -> list[tuple[SelectionAction, dict[str, int]]]:
+def _applicable_actions(entry: FailedEntryDetail) -> list[tuple[SelectionAction, dict[str, int]]]:
     """Return the actions that apply to an entry, each with its further query parameters."""
     if only_waits(entry):
         return [(DISCARD, {"waiting": 1})]

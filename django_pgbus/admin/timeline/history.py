@@ -36,7 +36,7 @@ def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:
     state_rows = list(rows_of_state(job))
     stored_rows = [*failures, *state_rows, *steps]
 
-    # A job keeps only its latest failures. If earlier ones are lost, the time before the rest was not all spent waiting.
+    # A job keeps only its latest failures. If earlier ones were dropped, it also ran before the first one that is shown.
     oldest_attempt_number = job.view.attempts[-1].number if job.view.attempts else None
     has_all_failures = (oldest_attempt_number or 1) == 1
     # A run that was interrupted or snoozed leaves no times, so it may lie in any gap between the rows.

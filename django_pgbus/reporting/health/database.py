@@ -87,7 +87,8 @@ def has_many_dead_rows(table: TableStats) -> bool:
 
 def vacuum_problems(hot_tables: Sequence[TableStats], rates_by_queue: Mapping[str, float]) -> Iterator[Problem]:
     """Yield a problem for each table whose dead rows autovacuum should have removed."""
-    # Autovacuum takes a minute to notice a burst, so allow the dead rows that the current rate of runs leaves.
+    # A busy queue leaves dead rows faster than autovacuum notices them. So tolerate as many as the current rate of runs
+    # leaves in `MAX_UNVACUUMED_SECONDS`.
     runs_per_second = sum(rates_by_queue.values())
     expected_dead_rows = DEAD_ROWS_PER_RUN * runs_per_second * MAX_UNVACUUMED_SECONDS
     for table in hot_tables:

@@ -83,7 +83,7 @@ def _jobs_query(need: Need) -> str:
     """
     if need.kind == "group":  # The name is "STREAM/GROUP", which its jobs have as their topic.
         return search_query(need.name)
-    if need.kind == "middleware":  # Its jobs can have any task, but the key under which they are parked names it.
+    if need.kind == "middleware":  # Its jobs can have any task, so search for the end of their key, after "QUEUE: ".
         return search_query(need.key(queue="").removeprefix(": "))
     return "?" + urlencode({"task": need.name})
 

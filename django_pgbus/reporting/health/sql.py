@@ -42,7 +42,7 @@ TASKS = Statement(
 #   text             a description for the operator
 #   seconds          the transaction's age. It is 0 for a replication slot or a standby, which have no start time.
 #   holds_snapshot   whether it holds back vacuum
-#   behind           by how many transactions it does
+#   behind           by how many transactions it holds back vacuum
 #
 # Without pg_read_all_stats, a session of another role shows its transaction ids, but its `backend_type`, state and times are
 # NULL, and so is `seconds`. It is listed if it has a role and one of the ids, and is assumed to hold a snapshot.

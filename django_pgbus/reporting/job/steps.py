@@ -103,7 +103,8 @@ def read_steps(job: Any, contents: Contents, first_step: int | None) -> JobSteps
     sensitive_steps = SensitiveSteps.of(contents.code.sensitive)
     secret_step_values = step_secrets(job.id, sensitive_steps)
     readable = contents.code.readable
-    if secret_step_values is not None:  # One step may return a credential that another step or the result quotes.
+    # One step may return a credential that another step or the result quotes, so those count as secrets too.
+    if secret_step_values is not None:
         secret_step_values += tuple(secret for row in rows for secret in credentials_in(row.value or "", readable))
     secrets = all_secrets(contents.secrets, secret_step_values)
     # If the next link of a chain declares the job's result sensitive, any step may hold that result.
