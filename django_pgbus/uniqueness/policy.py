@@ -114,8 +114,8 @@ class BoundKey(Bound):
     on_conflict: str
     # None unless the task has "keep_last". Only workers of 0.10.1 read the number, to tell whether the job has started.
     unstarted_delivery: int | None = None
-    # The schema that owns an "until_executed" key, and the key that the enqueue also checks. See `without_tenant.py`.
-    tenant: str | None = None
+    tenant: str | None = None  # the schema that owns an "until_executed" key
+    # The key without its tenant's prefix. The enqueue also checks that no job holds this for all tenants.
     key_without_tenant: str | None = field(default=None, compare=False, repr=False)
 
     def terms(self) -> dict[str, Any]:

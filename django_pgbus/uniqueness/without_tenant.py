@@ -1,8 +1,10 @@
 """
 Find the uniqueness keys that were taken without the middleware for tenants. Such a key applies to every tenant.
 
-It has no prefix, and neither has a key of the public schema, which must refuse no tenant's job. To tell the two apart, a job
-stores its key's owner with its rule. A batch has no rule and no run, so the `delivery` of its key is 0 if it has an owner.
+A tenant's key has the tenant's name as a prefix. Two kinds of key have no prefix: those taken without the middleware, and
+those of the public schema, which must not refuse a tenant's job. To tell them apart, a job that is enqueued with the
+middleware stores its key's owner, which is a schema, with its rule. A batch has no rule, so it uses its key's `delivery`
+instead: that is 0 if the key has an owner, and otherwise NULL.
 """
 
 from __future__ import annotations

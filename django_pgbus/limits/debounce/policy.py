@@ -122,11 +122,12 @@ class BoundDebounce(Bound):
         before_key=_("Waiting for an older job with the key"),
     )
 
-    # None if the job is not debounced, as a batch's member is not. It then only keeps its turn.
+    # None if the enqueue was not debounced, as for a batch's member. Such a job is never replaced, but it still waits for
+    # the older jobs of its key.
     wait: float | None = None
-    # This falls when the job replaces earlier calls, and is negative if their time has passed.
+    # When the job replaces earlier calls, this shrinks to their earliest deadline. It can then be negative.
     at_most: float | None = None
-    waited: float = 0.0  # since the first call that the job has replaced
+    waited: float = 0.0  # how long before this job the first call that it has replaced was made
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundDebounce | None:
