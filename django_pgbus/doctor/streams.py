@@ -438,7 +438,8 @@ def repair_cursor(name: str, *, force: bool = False) -> str:
         f"{last_handled:,} still count as handled."
     )
 
-    # A repair only makes the cursor accept the current table. One that is past the end of the stream still needs a rewind.
+    # A repair only makes the cursor accept the current table. If the cursor is past the stream's last entry, the group
+    # stays halted until it is rewound.
     if remaining_reason := _halt_reason(name, group_id):
         message += f" The group is still halted: {remaining_reason}"
     return message

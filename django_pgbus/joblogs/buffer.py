@@ -80,8 +80,8 @@ class Buffer:
             key = next(iter(self.pending))
             pending = self.pending[key]
             record = pending.record
-            # An unobserved record was copied before any filter ran. The formatter that writes it sets `record.message`,
-            # which is then the better text, because it is redacted. An observed record keeps the text that was copied.
+            # A record that is not `is_observed` was copied before the project's filters could redact it. If a formatter has
+            # since set `record.message`, that text is redacted, and is used instead of the copy.
             written_message = None if pending.is_observed else getattr(record, "message", None)
             may_still_change = written_message is None and record.thread != threading.get_ident() and not has_run_ended
             # Nothing reports the end of the other thread's log call, so the wait is limited by count and by time.

@@ -62,7 +62,7 @@ class _LogCall:
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
     original_record_id: int
     owners: Sequence[logging.Filterer]
-    unobserved_handler: str  # Unless it is "", the record counts as withheld by this handler until an owner accepts it.
+    unobserved_handler: str  # a handler that may redact the record unseen, or ""
     copied_precedence: _Precedence | None = None  # None until an owner accepts the record
 
 
@@ -157,7 +157,8 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
         (recent for recent in tuple(_thread.recent_log_calls) if recent.identity == (record.created, record.lineno)),
         None,
     )
-    # The owner of an earlier record goes on reporting, even records that `_expect()` did not note for it.
+    # A handler that was an owner of an earlier record still calls this for every record that it accepts. Ignore those for
+    # which it is no owner.
     if log_call is None or owner not in log_call.owners:
         return
     pending = _formatted(record, owner)

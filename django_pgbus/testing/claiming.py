@@ -118,8 +118,8 @@ def _claim_rate_limited(
 
     Return a list with that job, or an empty one.
     """
-    # A Backlog puts each key's first jobs into claim order, but offers only those that are due. A test must not wait, so
-    # those that will be due soon are marked as due now.
+    # A head is one of the first jobs that wait for a rate key. A Backlog sorts the heads into claim order, but offers only
+    # those that are due. A test must not wait, so those that will be due soon are marked as due now.
     soon = time.monotonic() + RATE_AHEAD_SECONDS
     backlog = Backlog(queue_group.rank)
     heads_by_key = pacing.heads(keys)
@@ -127,7 +127,8 @@ def _claim_rate_limited(
     for key in keys:
         due_heads_by_key[key] = [head._replace(due=AT_ONCE) for head in heads_by_key[key] if head.due <= soon]
     backlog.update(due_heads_by_key)
-    # A floor of 0 searches each level from its start. Suspects are claimed after all other jobs, so they hold none back.
+    # Find the first ready job of each queue and priority (a level), which may have to run before the heads. A floor of 0
+    # searches from the level's start. Jobs that ran during a crash (suspects) are claimed last, so they are left out.
     first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
 
     # Ask for as many heads as there are keys, so that if one cannot be claimed, the next is tried.

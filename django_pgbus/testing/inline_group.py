@@ -63,7 +63,7 @@ class InlineGroup:
     errors_by_position: dict[int, BaseException] = field(default_factory=dict)
     keyboard_interrupt: KeyboardInterrupt | None = None
 
-    has_stored_backoff: bool = False  # as of the last probe
+    has_stored_backoff: bool = False  # whether the group's row had a backoff when it was last read
     has_raised_try_later: bool = False  # The group is then not run again in this call.
     retry_has_just_snoozed: bool = False
     snoozed_retry_position: int | None = None  # None unless the latest retry has snoozed
@@ -139,7 +139,7 @@ class InlineGroup:
                 worker=token,
                 lease=get_settings().VISIBILITY_TIMEOUT,
                 token=token,
-                # Without this, a claim refuses to run inside a transaction, whether it is ours or the test's.
+                # A claim refuses to run inside a transaction, unless it is told that it is the first statement there.
                 is_first=has_ordering_keys or _in_atomic_block(),
             )
             # Record the keys of the claimed entries, so that later entries with those keys wait.
