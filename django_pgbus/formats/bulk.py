@@ -31,7 +31,7 @@ def encode_all(items: Iterable[Any], name: str, encode: Callable[[int, Any], T],
         total += size(encoded_item)
         if total > next_check_at:
             check_total(total, name)
-            next_check_at = _limit()
+            next_check_at = _limit()  # The list is measured only once, so the next check is the one that raises.
             if isinstance(items, (list, tuple)):
                 with suppress(RecursionError):  # Encoding names the item that is too deep.
                     check_total(least_size(items, next_check_at), name)

@@ -90,7 +90,7 @@ def least_size(value: Any, stop_above: int, names: set[Any] | None = None, depth
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
-        if isinstance(value, TYPED_CLASSES):
+        if isinstance(value, TYPED_CLASSES):  # A UUID or date also stores its path, with one step for each container.
             return _least_text_size(value) + _LEAST_TYPE_ENTRY + len(",0") * depth
         if isinstance(value, (str, *_BYTES)) or not isinstance(value, (Mapping, Sequence)):
             return _least_text_size(value)

@@ -283,7 +283,7 @@ def _measured_round_trip(value: Any, limit: int, size_error_start: str, name: st
 
 
 def _exact_round_trip(value: Any) -> _RoundTrip | None:
-    """Return a measured value's JSON and its decoded value, or None unless JSON preserves the value exactly."""
+    """Return the value's JSON and what that decodes to, or None if the two values differ. Check its size first."""
     try:
         raw, decoded = _through_orjson(value) or _through_json(value)
         # PostgreSQL cannot store NUL (\u0000). A literal backslash followed by "u0000" also fails this test, but the slow

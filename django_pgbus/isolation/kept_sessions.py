@@ -108,7 +108,7 @@ def is_for_one_job(connection: Any) -> bool:
     session = connection.connection
     if session is None:
         return False
-    # A PostgreSQL session has a state once a job has used it. Other databases are not tracked, so assume that one has.
+    # A PostgreSQL session gets a state when a job first uses it. For other databases, assume that a job has used it.
     return connection.vendor != "postgresql" or state_of(session) is not None
 
 

@@ -40,7 +40,8 @@ def _was_ours(path: str, view: known.View) -> bool:
     if not declaring:  # Its module is one that neither `migrate` nor a starting worker imports.
         return known.is_in_apps(path, installed_apps)
 
-    # An old container that migrates again lacks the tasks of newer code, but has not lost them.
+    # Say a container with old code runs `migrate` again. It lacks the tasks of newer releases, but has not lost them, so
+    # only releases that are no newer than this code count. `migrate` has just stored this code as the latest deployment.
     own_release = max(view.releases, key=lambda release: release.deployed_at)
     return any(
         release.deployed_at <= own_release.dates_from and release.is_same_service(installed_apps, module)

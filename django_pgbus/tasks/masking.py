@@ -55,7 +55,8 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     if is_missing(task):
         return [MASK] * len(args), dict.fromkeys(kwargs, MASK)
     masked_args, masked_kwargs = _masked_parameters(task, args, kwargs, sensitive_of(task))
-    # Only a declaration hides a value such as that of `requires_auth=True`.
+    # `requires_auth` is named like a credential, but True, False or None reveals none. So show such a value again, unless
+    # the task itself lists the parameter in `sensitive`.
     declared_args, declared_kwargs = _masked_parameters(task, args, kwargs, getattr(task, "sensitive", ()))
     masked_args = [value if _is_flag(value) else mask for value, mask in zip(declared_args, masked_args, strict=True)]
     masked_kwargs |= {name: value for name, value in declared_kwargs.items() if _is_flag(value)}
@@ -235,7 +236,7 @@ def _secret_parts(credential: Any) -> Any:
 def sensitive_items(
     body: Any, names: Collection[str] = (), readable: Collection[str] = ()
 ) -> Iterator[tuple[Any, Any]]:
-    """Yield each sensitive key with its value. This reads a depth at a time, to test the keys of many rows once."""
+    """Yield each sensitive key with its value. It reads level by level, so that a key of many rows is tested only once."""
     values = [body]
     visited_ids: set[int] = set()  # Arguments that the task has changed, or that were pickled, can contain themselves.
     # Testing each type once is much faster than `isinstance()` for each value.

@@ -65,7 +65,8 @@ def one_request_at_a_time(seen: datetime) -> Iterator[None]:
     An operator may reload a page while its request is still enqueueing. The second request must wait to see those reruns,
     or it would enqueue them too.
     """
-    if not in_autocommit():  # With ATOMIC_REQUESTS, the reruns appear only when the request commits.
+    # With ATOMIC_REQUESTS, the reruns appear only when the request commits, so its own transaction must hold the lock.
+    if not in_autocommit():
         sql.LOCK_CONFIRMED_RERUN.execute(seen=seen.isoformat())
         yield
         return

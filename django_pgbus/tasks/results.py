@@ -280,7 +280,7 @@ class History:
 
 def used_attempt(entry: dict[str, Any]) -> bool:
     """Return whether the run of a stored error was counted, which it is unless it got an uncounted retry."""
-    # A feature sets "excused". "shortages" counts the retries for a lack of connections, say.
+    # "excused" marks a retry that a feature has granted, and "shortages" one for a lack of connections or disk space.
     return not (entry.get("excused") or entry.get("shortages"))
 
 

@@ -6,6 +6,9 @@ written first, and `ending.Ending.resume()` does the rest after a crash. Each st
 
 A task without `acks_late` (`at_most_once`) goes on after losing its lease, because no other run would start it. It then
 takes its job back from the queue or the dead letters.
+
+An errback is a task that Celery calls when another has failed. Its backup is a delayed job that makes the call if this
+worker is killed first. A held message is one that is kept in memory, to be stored in the same transaction as the outcome.
 """
 
 from __future__ import annotations
@@ -70,8 +73,9 @@ class Commit:
         self.held_messages: list[tuple[NewJob, str]] = []  # They wait for the commit, each with its Celery id.
         self.stores_at_once = False  # set by a report whose messages must not wait for the commit
         self.skips_already_sent = False  # set if an earlier run may have sent the same messages
-        self.has_left_dead_letters = False  # If so, the job's failure may have been reported.
-        # Set for a task with errbacks, because the report of its dead letter calls them, and that cannot be undone.
+        self.has_left_dead_letters = False  # This run has taken its job back, whose failure may have been reported.
+        # Set for a task with errbacks. Once its job is a dead letter, another worker may have called them, which cannot be
+        # undone, so this run must not take the job back from there.
         self.must_not_leave_dead_letters = False
         self.errbacks: Errbacks | None = None  # The caller makes the calls that a report has postponed.
 
@@ -103,7 +107,7 @@ class Commit:
             with _atomic(database()):
                 if self.must_not_leave_dead_letters:
                     # If the job has failed, the other worker calls its errbacks. Raise rather than report a second end.
-                    self._lock_or_abort()
+                    self._lock_unfinished_job_or_abort()
                 else:
                     # Report even if the job cannot be taken back, because only this run knows how the task has ended.
                     self._lock_or_take_back()
@@ -168,7 +172,7 @@ class Commit:
     def _report_inside_commit(self, make_report: Callable[[], None], get_outcome: _OutcomeGetter) -> None:
         def report_and_store_backups() -> None:
             make_report()
-            self._store_backups()
+            self._store_errback_backups()
 
         self._retry_through_outages(lambda: self._commit(get_outcome, first_step=report_and_store_backups))
 
@@ -184,32 +188,36 @@ class Commit:
         # No rollback can undo this report, so first make sure that the job is this run's.
         if self._may_have_lost_lease():
             # The lock is released at once. Only the `Aborted` for a lost job matters here.
-            self._retry_through_outages(_atomic(database())(self._lock_or_abort))
+            self._retry_through_outages(_atomic(database())(self._lock_unfinished_job_or_abort))
         self._retry_through_outages(report_to_backend)
 
-        # If the report has stored its messages at once, store the backups of its errbacks now too, so that they survive
-        # a crash before the commit. Otherwise both are committed with the outcome.
+        # `report()` sets `stores_at_once` if a crash before the commit must not lose its messages. Such a crash must not
+        # lose the calls of its errbacks either, so their backups are then stored before the commit too.
         if self.stores_at_once:
-            self._retry_through_outages(self._store_backups)
+            self._retry_through_outages(self._store_errback_backups)
             self._retry_through_outages(lambda: self._commit(get_outcome))
         else:
-            self._retry_through_outages(lambda: self._commit(get_outcome, first_step=self._store_backups))
+            self._retry_through_outages(lambda: self._commit(get_outcome, first_step=self._store_errback_backups))
 
     def _has_separate_transaction(self) -> bool:
         """Return whether django-celery-results stores the report in a transaction on another database."""
         return self._reads_results_from_primary and self.results_alias != database()
 
     def _report_postponing_errbacks(self, report: Callable[[], None]) -> None:
-        """Postpone the errbacks if they would run inside a transaction, or before they have their backups."""
+        """
+        Call `report`. If its errbacks must wait, only collect their calls in `self.errbacks.calls`.
+
+        They must not run in a transaction, which may be rolled back and repeated, nor before their backups are stored.
+        """
         if not self.errbacks:
             report()
             return
-        self.errbacks.calls.clear()
+        self.errbacks.calls.clear()  # A try that an outage has cut short may have collected some.
         must_wait = self.reports_in_transaction or self._has_separate_transaction() or self.errbacks.need_backups
         with self.errbacks.postponed() if must_wait else nullcontext():
             report()
 
-    def _store_backups(self) -> None:
+    def _store_errback_backups(self) -> None:
         """Store the delayed jobs that call the errbacks if this worker is killed."""
         if self.errbacks:
             self.errbacks.store_backups(self.delivery.queue)
@@ -219,7 +227,8 @@ class Commit:
         delivery = self.delivery
         try:
             with _atomic(database()):
-                if not self._lock_or_abort():
+                is_unfinished = self._lock_unfinished_job_or_abort()
+                if not is_unfinished:
                     # An earlier try has committed all of this, and only its reply was lost.
                     delivery.ended = True
                     return
@@ -233,9 +242,9 @@ class Commit:
                 elif outcome is not None:
                     self._store_failure(outcome)
                 else:
-                    # No outcome is stored, and the job stays with this run. It is locked already, so this is only a test:
-                    # if the report has aborted the transaction, a statement raises, but COMMIT would silently roll back.
-                    self._lock_or_abort()
+                    # Say a statement of the report has failed, and its error was caught. COMMIT would then roll back
+                    # without an error. Any further statement raises instead, so repeat the harmless one that locks the job.
+                    self._lock_unfinished_job_or_abort()
                 # Set this before the commit removes the job, or the heartbeat could take that for a lost lease.
                 delivery.ended = outcome is not None
         except BaseException:
@@ -255,7 +264,7 @@ class Commit:
             transaction.on_commit(partial(endings.discarded, type(self), self.delivery), using=database())
 
     def _stop_holding(self) -> None:
-        """A task class may send from an `on_commit()` hook. The commit is then over, so a held message would miss it."""
+        """Store later messages at once. One that is sent from an `on_commit()` hook has no commit left to wait for."""
         self.stores_at_once = True
 
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
@@ -264,7 +273,7 @@ class Commit:
         create.report_drops([(job, sending.store(job, task_id))])
 
     def _was_sent(self, task_id: str) -> bool:
-        # Celery ids can be reused. A job that this one has sent is newer than it.
+        # An older job may have had the same Celery id, so only a job that is newer than the running one counts.
         return any(row.job_id > self.delivery.id for row in sql.JOBS.rows(task_ids=[task_id], limit=1))
 
     # --- the lease ----------------------------------------------------------------------------------------
@@ -272,7 +281,7 @@ class Commit:
     def _may_have_lost_lease(self) -> bool:
         return self.delivery.may_be_taken_over(time.monotonic())
 
-    def _lock_or_abort(self) -> bool:
+    def _lock_unfinished_job_or_abort(self) -> bool:
         """
         Lock the job and return True, or raise `Aborted` if this run has lost the job and cannot take it back.
 

@@ -9,13 +9,13 @@ from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
 from django_pgbus.postgres.statement import Statement
 
 _IS_CELERY = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]'"""
-# Another broker cannot count a member of a batch.
+# Our own `report_ends` jobs carry no Celery message. A batch's member stays because its batch would never learn of its end.
 _MAY_LEAVE = f"{_IS_CELERY} AND task <> '{REPORT_ENDS}' AND batch_id IS NULL"
 _IS_READY = "leased_until IS NULL AND NOT discard_requested"
 _NEXT_PAGE = "id > %(after)s::bigint ORDER BY id LIMIT %(limit)s::int"
 
-# The next page of all unfinished jobs. With a further condition in WHERE, stale statistics could make each page sort the
-# whole table.
+# The next page of all unfinished jobs. `may_leave` is a column for the caller to filter by, because as a condition in
+# WHERE, it could make the planner sort the whole table for each page when the statistics are stale.
 NEXT_JOBS = Statement(
     sql=f"""
     (SELECT id, queue, {_MAY_LEAVE} AND {_IS_READY} AS may_leave FROM pgbus_messages WHERE {_NEXT_PAGE})
@@ -26,10 +26,10 @@ NEXT_JOBS = Statement(
     """
 )
 
-# IS TRUE keeps the planner from reading the whole queue through its index.
+# No index can serve a comparison inside IS TRUE, so the job is found by its id and not by reading its whole queue.
 _IS_THIS_JOB = f"id = %(id)s::bigint AND {_MAY_LEAVE} AND (queue = %(queue)s::text) IS TRUE"
 
-# Deletes a job, unless it is running or another transaction has locked it.
+# Deletes and returns a job, whichever table it waits in. A job that is running, cancelled or locked is left alone.
 TAKE = Statement(
     sql=f"""
     WITH ready AS (

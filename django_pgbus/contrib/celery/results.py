@@ -76,7 +76,7 @@ class Source(NamedTuple):
 
     def read(self, ids: Collection[str]) -> dict[str, Reading]:
         """Return a reading for each id that has a job or a stored state."""
-        # The jobs come first, because a worker stores the result before it ends the job.
+        # A worker stores the result before it ends the job. Reading the jobs first thus never misses an ended job's result.
         jobs = {row.task_id: row for row in sql.NEWEST_JOBS.rows(task_ids=sorted(ids))}
         states_and_values = self._read_backend(ids)
         if states_and_values is None:

@@ -22,15 +22,16 @@ _NEW_ID = f"allocated AS ({REGISTER.sql})"
 SEND = Statement(sql=send_with_new_id(_NEW_ID))
 SEND_LATER = Statement(sql=send_later_with_new_id(_NEW_ID))
 
-# The same for a member of a canvas. It gets a further row for each id of the canvas, which the sweep treats like its own.
-_CANVAS = "'pgbus:canvas:'"
+# The same for a member of a canvas. So that the canvas's ids find the job too, each gets a further row, with a prefix that
+# tells it from a task's id. `nextval()` is in a subquery so that it runs once, and all the rows get the same job id.
+_CANVAS_PREFIX = "'pgbus:canvas:'"
 REGISTER_MEMBER = Statement(
     sql=f"""
     INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)
     SELECT task_id, (SELECT nextval('pgbus_task_id')),
            date_trunc('second', statement_timestamp() + %(keep)s::interval) + %(mark)s::interval
     FROM (
-        SELECT %(task_id)s::text UNION SELECT {_CANVAS} || json_array_elements_text(%(canvas)s::json)
+        SELECT %(task_id)s::text UNION SELECT {_CANVAS_PREFIX} || json_array_elements_text(%(canvas)s::json)
     ) AS ids (task_id)
     RETURNING job_id AS id
     """
@@ -39,12 +40,13 @@ _NEW_MEMBER_ID = f"registered AS ({REGISTER_MEMBER.sql}), allocated AS (SELECT m
 SEND_MEMBER = Statement(sql=send_with_new_id(_NEW_MEMBER_ID))
 SEND_MEMBER_LATER = Statement(sql=send_later_with_new_id(_NEW_MEMBER_ID))
 
-# The jobs that are registered under these ids of canvases, and those that have such an id as their own.
+# The newest jobs of the canvases with these ids. Each id is looked up with the prefix, for the members (`is_registered`),
+# and without it, because a canvas shares its id with its last task.
 CANVAS_JOBS = Statement(
     sql=f"""
     SELECT job.job_id, bool_or(prefix <> '') AS is_registered
     FROM unnest(%(ids)s::text[]) AS id
-    CROSS JOIN (VALUES (''), ({_CANVAS})) AS prefixes (prefix)
+    CROSS JOIN (VALUES (''), ({_CANVAS_PREFIX})) AS prefixes (prefix)
     CROSS JOIN LATERAL (
         SELECT job_id
         FROM pgbus_celery_ids
@@ -59,7 +61,8 @@ CANVAS_JOBS = Statement(
 )
 
 # Finds the job of a send whose reply was lost, even if it has ended since. The Celery id alone would not do, because
-# several jobs can have it.
+# several jobs can have it. So the row must also have the sender's `mark`, and must have been written `within` the time
+# since the sender's first try.
 FIND_SENT = Statement(
     sql="""
     SELECT job_id

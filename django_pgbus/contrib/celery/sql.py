@@ -7,6 +7,10 @@ A row of `pgbus_celery_ids` ties a Celery id (`task_id`) to a job. A row with `j
     NULL or 0   any delivery may start the task
     n > 0       delivery n has started it, and its end is not stored, so no delivery may
     -n          only deliveries after n may, for example because delivery n has ended
+
+A delivery is one claim of a job, and they are numbered from 1. `coalesce(started, 0) BETWEEN 1 - n AND 0` thus says that
+delivery n may start the task. A job is in one of five tables: `pgbus_messages` (ready or running), `pgbus_delayed`,
+`pgbus_blocked_executions` (parked by a rule), `pgbus_archive` or `pgbus_dead_letters`.
 """
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
@@ -16,8 +20,9 @@ from django_pgbus.queues.fragments import above_floor, levels_of
 from django_pgbus.queues.requirements import UNBOUND_RULES
 
 WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
-# The first element of a job's constraints lists the features that it requires.
-_HAS_MESSAGE = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""
+# The first element of a job's constraints lists the features that it requires. Our own `report_ends` jobs require Celery
+# too, but carry no Celery message.
+_IS_CELERY_JOB = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""
 
 JOBS = Statement(
     sql="""
@@ -44,7 +49,8 @@ SET_PAYLOAD = Statement(
 # The result of a job whose task has called replace(). Its id passes to the last task of the replacement.
 REPLACED = '"pgbus:replaced"'
 
-# The status of each id's newest job, from one snapshot.
+# The status of the newest job of each Celery id. One statement reads all five tables, so that it cannot miss a job that
+# moves between them. An id whose job has been deleted gets no row.
 NEWEST_JOBS = Statement(
     sql=f"""
     SELECT wanted.task_id, job.job_id, job.status
@@ -73,8 +79,9 @@ NEWEST_JOBS = Statement(
     """
 )
 
-# The ids that an unfinished job may still send, because its message names them as later tasks of a chain or chord. All ids
-# are returned if there are too many jobs to search, or if a message is not `readable`: too large, or not stored as JSON.
+# Returns those of the Celery ids that an unfinished job may still send, because its message names them as later tasks of a
+# chain or chord. If the search cannot rule that out, all ids are returned: when there are `limit` jobs or more, or when
+# `readable` is NULL because a message is too large, or is not stored as JSON and so has no "embed" that lists those tasks.
 AWAITED_IDS = Statement(
     sql=f"""
     WITH unfinished AS MATERIALIZED (
@@ -88,7 +95,7 @@ AWAITED_IDS = Statement(
         SELECT CASE WHEN pg_column_size(payload) > %(bytes)s::int THEN NULL
                     WHEN strpos(payload::text, '"embed":') > 0 THEN payload::text END AS readable
         FROM unfinished
-        WHERE {_HAS_MESSAGE}
+        WHERE {_IS_CELERY_JOB}
     )
     SELECT task_id
     FROM unnest(%(task_ids)s::text[]) AS wanted (task_id)
@@ -115,21 +122,23 @@ START = Statement(
 
 # A job's Celery id. It is NULL if the payload has a Unicode escape (`chr(92)` is a backslash): PostgreSQL refuses to
 # decode some of those, which would fail the whole statement. It is also NULL for an id that is stored as an object with
-# its type, as a UUID is.
+# its type, as a UUID is: the pattern rejects a text that starts with a brace.
 _TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
     THEN substring(payload::json #>> '{celery,headers,id}' FROM '^[^{].*') END"""
-# A job that has nothing to wait for between its claim and its start, because its constraints hold no rule. The
-# `celery_tasks` have no rules left to bind either.
-_IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
+# A job that has nothing to wait for between its claim and its start, because its constraints hold no rule. UNBOUND_RULES
+# asks the worker to add the task's rules, but `celery_tasks` lists only tasks that have none.
+_CAN_START_AT_ONCE = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
     AND %(celery_tasks)s::jsonb ? task"""
 
-# Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements,
-# such as one that is not plain, is revoked, has started before or has a locked row.
+# Claims jobs, and also does the work of START or IS_REVOKED, which spares each job a statement. A job is left to those
+# statements if it has a rule, is revoked, has started before or has a locked row.
 # No mark is set if the claim has more jobs than free children: a marked job that was still waiting when its worker crashed
 # would fail without having run.
 #
 # - `claimed` and `for_children` are the claim's own tables: all its jobs, and those for the process pool.
-# - `cleared` has the plain jobs with a readable id that are neither suspects nor revoked.
+# - `cleared` has the jobs that can start at once, have a readable id, and are neither revoked nor suspected of a crash.
+#   Each `OFFSET 0` keeps the planner from merging a subquery into its query. The id is thus parsed once for each job, and
+#   its revocation is looked up by that id.
 # - `marked` sets the start marks of those with `is_once`, which says that the task lacks `acks_late`.
 # - `is_marked` is true for a marked job, false for a cleared one that needs no mark, and otherwise NULL.
 CLAIM_AND_START = Statement(
@@ -139,7 +148,7 @@ CLAIM_AND_START = Statement(
         FROM (
             SELECT id, delivery, {_TASK_ID} AS task_id, NOT %(acks_late)s::jsonb ? task AS is_once
             FROM claimed
-            WHERE {_IS_PLAIN} AND NOT suspect
+            WHERE {_CAN_START_AT_ONCE} AND NOT suspect
             OFFSET 0
         ) AS job
         WHERE job.task_id IS NOT NULL
@@ -170,8 +179,8 @@ CLAIM_AND_START = Statement(
     locks=("messages", "celery_ids"),
 )
 
-# Finds the jobs that a CLAIM_AND_START whose reply was lost may have marked, given its parameters. A claim takes the first
-# jobs of each level, so only the front is searched.
+# Say the reply to a CLAIM_AND_START was lost. Given the same parameters, this finds the jobs that it may have marked as
+# started. A claim takes the first jobs of each queue and priority, so only the first 10,000 of each are searched.
 MAYBE_STARTED = Statement(
     sql=f"""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -179,7 +188,7 @@ MAYBE_STARTED = Statement(
     CROSS JOIN LATERAL (
         SELECT id, delivery, claimed_at, worker, leased_until
         FROM pgbus_messages AS message
-        WHERE {above_floor("message")} AND {_IS_PLAIN}
+        WHERE {above_floor("message")} AND {_CAN_START_AT_ONCE}
         ORDER BY position
         LIMIT 10000
     ) AS front
@@ -187,7 +196,7 @@ MAYBE_STARTED = Statement(
     """
 )
 
-# Undoes the mark of CLAIM_AND_START for a job that this transaction has requeued.
+# Lets later deliveries start a job that CLAIM_AND_START has marked, but that this transaction has requeued before it ran.
 UNDO_START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids
@@ -198,8 +207,8 @@ UNDO_START = Statement(
     locks=("celery_ids",),
 )
 
-# Lets later deliveries start the task, once this delivery's outcome is stored. The mark of another, interrupted run stays
-# until its job is a dead letter.
+# Lets later deliveries start the task, once this delivery's outcome is stored. If the mark is that of an earlier run that
+# was lost, it stays, so that the task does not run twice. Only a dead letter (`dead`) loses it, so that it can be redriven.
 FORGET_START = Statement(
     sql="""
     INSERT INTO pgbus_celery_ids AS ids (task_id, job_id, started, check_at)
@@ -214,7 +223,8 @@ _BELONGS_TO_JOBS = "(task_id, job_id) IN (SELECT * FROM unnest(%(task_ids)s::tex
 STARTED = Statement(sql=f"SELECT job_id FROM pgbus_celery_ids WHERE {_BELONGS_TO_JOBS} AND started > 0")
 
 # Makes START fail for the runs whose jobs this transaction has requeued, unless they have started already. Otherwise an
-# old run could set the mark, and the new run would fail on it.
+# old run could set the mark, and the new run would fail on it. The new value admits no delivery below the job's present
+# number.
 PREVENT_START = Statement(
     sql=f"""
     UPDATE pgbus_celery_ids AS ids
@@ -225,7 +235,7 @@ PREVENT_START = Statement(
 )
 
 # A backup is a delayed job that repeats the call of an errback. A worker postpones it while the errback runs, so that it
-# becomes due only if the worker is gone.
+# becomes due only if the worker is gone. The rows are locked in the order of their ids, to avoid a deadlock.
 POSTPONE_BACKUPS = Statement(
     sql="""
     UPDATE pgbus_delayed
@@ -236,7 +246,8 @@ POSTPONE_BACKUPS = Statement(
 )
 DELETE_BACKUP = Statement(sql="DELETE FROM pgbus_delayed WHERE id = %(id)s::bigint", locks=("delayed",))
 
-# Returns whether the job still has this claim, or no row if it is neither ready nor running.
+# Locks a job, and returns whether it still has this claim, or no row if it is neither ready nor running. The parameter
+# `claimed_at` is in microseconds.
 LOCK_JOB = Statement(
     sql="""
     SELECT (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))
@@ -258,7 +269,8 @@ _CLAIM_VALUES = """%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6)
     %(worker)s::uuid, statement_timestamp() + %(lease)s::interval, true"""
 _CLAIM_COLUMNS = "delivery, claimed_at, attempts, errors, worker, leased_until, started"
 
-# Gives a job its earlier claim again, if that claim's start mark stands. A later claim could only fail on that mark.
+# Gives a job back to a run that has lost its lease but is still going, if the start mark is still that run's. This may
+# replace a later claim, which is harmless because the mark keeps that claim from starting the task.
 TAKE_BACK = Statement(
     sql=f"""
     UPDATE pgbus_messages
@@ -306,14 +318,15 @@ ENDED = Statement(
         UNION ALL
         SELECT id, queue, task, constraints, delivery, payload, errors, 'dead', '', NULL FROM pgbus_dead_letters
     ) AS job
-    WHERE id = ANY (%(ids)s::bigint[]) AND ({_HAS_MESSAGE} OR task = '{REPORT_ENDS}' AND state = 'discarded')
+    WHERE id = ANY (%(ids)s::bigint[]) AND ({_IS_CELERY_JOB} OR task = '{REPORT_ENDS}' AND state = 'discarded')
     ORDER BY queue, id
     """
 )
 
 # Deletes the rows that are due for a check and no longer needed, and postpones the check of the others. A job's row is
-# needed while the job is stored, and a revocation while a job of its id has yet to end. The sweep passes the last
-# `reached` of one batch as the `after` of the next.
+# needed while the job is stored, and a revocation while a job of its id has yet to end. So `job` is the checked row itself
+# or, for a revocation, each row of the same id. The two tables of ended jobs are searched by `checked.job_id`, which is 0
+# for a revocation and finds nothing. The sweep passes the last `reached` of one batch as the `after` of the next.
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -360,7 +373,7 @@ REVOKED = Statement(
     sql="SELECT task_id FROM pgbus_celery_ids WHERE job_id = 0 ORDER BY check_at DESC LIMIT %(limit)s::int"
 )
 
-# The next page of the Celery jobs that a purge of their queue cancels.
+# The next page of the Celery jobs that a purge of their queue cancels. `seen_at` spares those sent since the purge began.
 WAITING = Statement(
     sql=f"""
     SELECT id
@@ -369,12 +382,12 @@ WAITING = Statement(
         UNION ALL SELECT id, queue, task, constraints, enqueued_at FROM pgbus_delayed
         UNION ALL SELECT id, queue, task, constraints, enqueued_at FROM pgbus_blocked_executions
     ) AS job
-    WHERE {_HAS_MESSAGE} AND queue = %(queue)s::text AND id > %(after)s::bigint AND enqueued_at <= %(seen_at)s::timestamptz
+    WHERE {_IS_CELERY_JOB} AND queue = %(queue)s::text AND id > %(after)s::bigint AND enqueued_at <= %(seen_at)s::timestamptz
     ORDER BY id
     LIMIT %(limit)s::int
     """
 )
 
 PAYLOADS = Statement(
-    sql=f"SELECT id, payload::text, delivery FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}"
+    sql=f"SELECT id, payload::text, delivery FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) AND {_IS_CELERY_JOB}"
 )
