@@ -77,36 +77,27 @@ def test_each_key_passes_as_many_slots_as_it_has_waiting_jobs():
     assert (set(slots("a")), set(slots("b")), slots("c"), parked()) == (set(a[:2]), set(b), {}, a[2:])
 
 
-def test_priority_comes_before_age_and_a_scheduled_job_is_passed_over():
-    (first,), (oldest, urgent) = full(one, waiting=2)
+def test_priority_comes_before_age_and_jobs_that_cannot_run_are_passed_over():
+    (first,), (oldest, paused, urgent) = full(one, waiting=3)
     later = enqueue(one, "a", after=60)
     BlockedExecution.objects.filter(id=urgent).update(priority=5)
-    BlockedExecution.objects.filter(id=later).update(priority=9)
-    levels = [Level("default", 9), Level("default", 5), DEFAULT]
+    BlockedExecution.objects.filter(id__in=[paused, later]).update(priority=9)
+    BlockedExecution.objects.filter(id=paused).update(queue="mail")
+    queue.pause("mail")
+    levels = [Level("default", 9), Level("mail", 9), Level("default", 5), DEFAULT]
     (run,) = hand_over(first, levels=levels)
     assert (run.id, run.priority) == (urgent, 5)
     assert ids(hand_over(run, levels=levels)) == [oldest]
 
 
-@fails_if(without("HAND_OVER", ("AND NOT coalesce(head.queue", "OR coalesce(head.queue")))
-def test_the_slot_goes_to_the_job_behind_one_whose_queue_is_paused():
-    (first,), (paused, second, third) = full(one, waiting=3)
-    BlockedExecution.objects.filter(id=paused).update(queue="mail")
-    queue.pause("mail")
-    assert hand_over(first, levels=[Level("mail", 0), DEFAULT]) == []
-    assert (state(second), slots(), parked()) == ("ready", {second: 1}, [paused, third])
-
-
-def test_a_paused_queue_without_jobs_of_the_key_does_not_prevent_the_hand_over():
-    (first,), waiting = full(one)
-    queue.pause("mail")
-    assert ids(hand_over(first)) == waiting
-
-
-@pytest.mark.parametrize("reason", ["no room", "other levels", "older job", "suspect"])
+@pytest.mark.parametrize("reason", ["no room", "other queue", "other levels", "older job", "suspect"])
 def test_the_next_job_joins_its_queue_if_the_worker_must_not_take_it(reason):
     (first,), (second,) = full(one)
-    levels = {"no room": [], "other levels": [Level("mail", 0), Level("default", 5)]}.get(reason, [DEFAULT])
+    levels = {
+        "no room": [],
+        "other queue": [Level("mail", 0)],
+        "other levels": [Level("mail", 0), Level("default", 5)],
+    }.get(reason, [DEFAULT])
     if reason == "older job":
         put()
     BlockedExecution.objects.update(suspect=reason == "suspect")
