@@ -19,7 +19,6 @@ from django_pgbus.events import stats_sql
 from django_pgbus.events.handlers import handlers as declared_handlers
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
-from django_pgbus.queues import requirements
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.tasks.lookup import autodiscover
 
@@ -117,17 +116,17 @@ def counts() -> Counts:
 
 def pending(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
-    return [_copy(row) for row in stats_sql.PENDING.rows(**_search(text), most=most)]
+    return [Copy(**row._asdict()) for row in stats_sql.PENDING.rows(**_search(text), most=most)]
 
 
 def dead(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the dead-lettered handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [_copy(row) for row in stats_sql.DEAD.rows(**_search(text), most=most)]
+    return [Copy(**row._asdict()) for row in stats_sql.DEAD.rows(**_search(text), most=most)]
 
 
 def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [_copy(row) for row in stats_sql.PROCESSED.rows(**_search(text), most=most)]
+    return [Copy(**row._asdict()) for row in stats_sql.PROCESSED.rows(**_search(text), most=most)]
 
 
 def recent(places: Iterable[str], most: int) -> list[RecentEvent]:
@@ -163,7 +162,7 @@ def copies_by_event(events: Iterable[UUID], most: int = MAX_COPIES) -> dict[UUID
     event_copies: dict[UUID, list[Copy]] = {event: [] for event in events}
     if event_copies:
         for row in stats_sql.COPIES.rows(events=list(event_copies), most=most):
-            event_copies[row.event_id].append(_copy(row))
+            event_copies[row.event_id].append(Copy(**row._asdict()))
     return event_copies
 
 
@@ -313,10 +312,3 @@ def _claims(rows: list[Any]) -> list[ClaimStats]:
 
 def _lease_interval() -> str:
     return f"{get_settings().VISIBILITY_TIMEOUT} seconds"
-
-
-def _copy(row: Any) -> Copy:
-    # The statements do not read `waits_for`, because a handler's job is parked for only one reason: a worker lacked the
-    # code or a capability to run it. `WAITS_FOR` is the value for that reason.
-    waits_for = requirements.WAITS_FOR if row.place == "parked" else ""
-    return Copy(**row._asdict(), waits_for=waits_for)

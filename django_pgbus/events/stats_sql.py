@@ -19,8 +19,8 @@ from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
 _PARKED_COLUMNS = """'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
-                   NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
-                   NULL AS ended_at"""
+                   NULL AS worker, parked.due_at, '' AS reason, parked.waits_for, parked.key, parked.enqueued_at,
+                   NULL AS started_at, NULL AS ended_at"""
 
 _MATCHES = """strpos(lower(topic), %(text)s::text) > 0 OR strpos(lower(task), %(text)s::text) > 0
               OR task = ANY (%(named)s::text[])"""
@@ -122,20 +122,21 @@ COUNTS = Statement(
 PENDING = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
-           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
-           copy.enqueued_at, copy.started_at, copy.ended_at
+           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason,
+           copy.waits_for, copy.key, copy.enqueued_at, copy.started_at, copy.ended_at
     FROM (
         SELECT 'line' AS place, CASE WHEN line.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
                line.id, line.event_id, line.topic, line.task, line.queue, line.attempts, line.suspect,
                line.discard_requested, line.leased_until, line.worker, NULL::timestamptz AS due_at, '' AS reason,
-               '' AS key, line.enqueued_at, line.claimed_at AS started_at, NULL::timestamptz AS ended_at
+               '' AS waits_for, '' AS key, line.enqueued_at, line.claimed_at AS started_at,
+               NULL::timestamptz AS ended_at
         FROM pgbus_messages AS line
         WHERE line.id = ANY (ARRAY({_first_copies("pgbus_messages", "ASC")}))
         UNION ALL
         SELECT 'delayed' AS place, 'delayed' AS state, later.id, later.event_id, later.topic, later.task,
                later.queue, later.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
-               NULL AS worker, later.due_at, later.reason, '' AS key, later.enqueued_at, NULL AS started_at,
-               NULL AS ended_at
+               NULL AS worker, later.due_at, later.reason, '' AS waits_for, '' AS key, later.enqueued_at,
+               NULL AS started_at, NULL AS ended_at
         FROM pgbus_delayed AS later
         WHERE later.id = ANY (ARRAY({_first_copies("pgbus_delayed", "ASC")}))
         UNION ALL
@@ -153,7 +154,7 @@ DEAD = Statement(
     sql=f"""
     SELECT 'dead' AS place, 'dead' AS state, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts,
            false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, dead.worker,
-           NULL::timestamptz AS due_at, dead.reason, '' AS key, dead.enqueued_at, dead.started_at,
+           NULL::timestamptz AS due_at, dead.reason, '' AS waits_for, '' AS key, dead.enqueued_at, dead.started_at,
            dead.died_at AS ended_at
     FROM pgbus_dead_letters AS dead
     WHERE dead.id = ANY (ARRAY({_first_copies("pgbus_dead_letters", "DESC")}))
@@ -165,8 +166,8 @@ PROCESSED = Statement(
     sql=f"""
     SELECT 'done' AS place, done.outcome AS state, done.id, done.event_id, done.topic, done.task, done.queue,
            done.attempts, false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, done.worker,
-           NULL::timestamptz AS due_at, done.note AS reason, '' AS key, done.enqueued_at, done.started_at,
-           done.finished_at AS ended_at
+           NULL::timestamptz AS due_at, done.note AS reason, '' AS waits_for, '' AS key, done.enqueued_at,
+           done.started_at, done.finished_at AS ended_at
     FROM pgbus_archive AS done
     WHERE done.id = ANY (ARRAY({_first_copies("pgbus_archive", "DESC")}))
     ORDER BY done.id DESC
@@ -200,15 +201,15 @@ RECENT = Statement(
 COPIES = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
-           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
-           copy.enqueued_at, copy.started_at, copy.ended_at
+           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason,
+           copy.waits_for, copy.key, copy.enqueued_at, copy.started_at, copy.ended_at
     FROM unnest(%(events)s::uuid[]) AS event (id)
     CROSS JOIN LATERAL (
         (
             SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
                    message.id, message.event_id, message.topic, message.task, message.queue, message.attempts,
                    message.suspect, message.discard_requested, message.leased_until, message.worker,
-                   NULL::timestamptz AS due_at, '' AS reason, '' AS key, message.enqueued_at,
+                   NULL::timestamptz AS due_at, '' AS reason, '' AS waits_for, '' AS key, message.enqueued_at,
                    message.claimed_at AS started_at, NULL::timestamptz AS ended_at
             FROM pgbus_messages AS message
             WHERE message.event_id BETWEEN event.id AND event.id
@@ -219,8 +220,8 @@ COPIES = Statement(
         (
             SELECT 'delayed' AS place, 'delayed' AS state, delayed.id, delayed.event_id, delayed.topic, delayed.task,
                    delayed.queue, delayed.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
-                   NULL AS worker, delayed.due_at, delayed.reason, '' AS key, delayed.enqueued_at, NULL AS started_at,
-                   NULL AS ended_at
+                   NULL AS worker, delayed.due_at, delayed.reason, '' AS waits_for, '' AS key, delayed.enqueued_at,
+                   NULL AS started_at, NULL AS ended_at
             FROM pgbus_delayed AS delayed
             WHERE delayed.event_id BETWEEN event.id AND event.id
             ORDER BY delayed.event_id, delayed.id
@@ -238,8 +239,8 @@ COPIES = Statement(
         (
             SELECT 'dead' AS place, 'dead' AS state, letter.id, letter.event_id, letter.topic, letter.task,
                    letter.queue, letter.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
-                   letter.worker, NULL AS due_at, letter.reason, '' AS key, letter.enqueued_at, letter.started_at,
-                   letter.died_at AS ended_at
+                   letter.worker, NULL AS due_at, letter.reason, '' AS waits_for, '' AS key, letter.enqueued_at,
+                   letter.started_at, letter.died_at AS ended_at
             FROM pgbus_dead_letters AS letter
             WHERE letter.event_id BETWEEN event.id AND event.id
             ORDER BY letter.event_id, letter.id
@@ -249,8 +250,8 @@ COPIES = Statement(
         (
             SELECT 'done' AS place, archived.outcome AS state, archived.id, archived.event_id, archived.topic,
                    archived.task, archived.queue, archived.attempts, false AS suspect, false AS discard_requested,
-                   NULL AS leased_until, archived.worker, NULL AS due_at, archived.note AS reason, '' AS key,
-                   archived.enqueued_at, archived.started_at, archived.finished_at AS ended_at
+                   NULL AS leased_until, archived.worker, NULL AS due_at, archived.note AS reason, '' AS waits_for,
+                   '' AS key, archived.enqueued_at, archived.started_at, archived.finished_at AS ended_at
             FROM pgbus_archive AS archived
             WHERE archived.event_id BETWEEN event.id AND event.id
             ORDER BY archived.event_id, archived.id

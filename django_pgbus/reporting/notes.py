@@ -110,6 +110,7 @@ class KeyHeldByRetries:
     job: int
     error: str
     queues: frozenset[str]  # those of the holders, unless they are paused
+    has_tasks: bool  # False if only event handlers have failed with `error`
 
 
 def retry_notes() -> list[str]:
@@ -135,7 +136,9 @@ def _keys_held_by_retries() -> list[KeyHeldByRetries]:
     paused_queues = {queue.name for queue in queue_stats.queues() if queue.paused}
     rows = notes_sql.HOLDERS_ERRORS.rows(keys=list(keys), limit=MAX_HOLDERS)
     return [
-        KeyHeldByRetries(keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues)
+        KeyHeldByRetries(
+            keys[row.key], row.id, exception_class(row.exception).rpartition(".")[2], queues, row.has_tasks
+        )
         for row in rows
         if (queues := frozenset(row.queues).difference(paused_queues))
     ]
@@ -151,7 +154,7 @@ def _note_on_key(held: KeyHeldByRetries) -> str:
     sentences.append(f"The next retry is due at {timestamp(key.next_retry)}.")
     if key.ordered:
         sentences.append("The key is ordered, so no later job may run first.")
-    sentences += _advice(held.error, f"`pgbus pause --key {shlex.quote(key.reference)}`", can_release=not key.ordered)
+    sentences += _advice(held.error, f"`pgbus pause --key {shlex.quote(key.reference)}`", [held])
     return " ".join(sentences)
 
 
@@ -167,22 +170,22 @@ def _note_on_many_keys(held_keys: Sequence[KeyHeldByRetries]) -> str:
 
     queues = sorted({queue for held in held_keys for queue in held.queues})
     commands = " and ".join(f"`pgbus pause {shlex.quote(queue)}`" for queue in queues)
-    sentences += _advice(error, commands, can_release=not all(held.key.ordered for held in held_keys))
+    sentences += _advice(error, commands, held_keys)
     sentences.append("Pausing a queue also holds up its other jobs.")
     return " ".join(sentences)
 
 
-def _advice(error: str, pause: str, *, can_release: bool) -> list[str]:
+def _advice(error: str, pause: str, held_keys: Sequence[KeyHeldByRetries]) -> list[str]:
     if error in CODE_ERRORS:
         return [
             "The fault is in the code or its installation.",
             f"Run {pause} until a fix is deployed, so that the jobs keep their attempts.",
         ]
 
-    sentences = [
-        f"If a service is down, run {pause} until it is back, so that the jobs keep their attempts.",
-        "A circuit breaker on the task does that automatically.",
-    ]
+    sentences = [f"If a service is down, run {pause} until it is back, so that the jobs keep their attempts."]
+    if any(held.has_tasks for held in held_keys):  # An event handler cannot have a circuit breaker.
+        sentences.append("A circuit breaker on the task does that automatically.")
+    can_release = not all(held.key.ordered for held in held_keys)
     # In an outage, the parked jobs would take the freed slots, fail too, and use up their attempts.
     suggests_outage = "Connect" in error or "Timeout" in error
     if can_release and not suggests_outage:

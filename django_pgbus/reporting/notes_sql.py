@@ -31,22 +31,23 @@ LONG_JOBS = Statement(
 # the whole table.
 HOLDERS_ERRORS = Statement(
     sql="""
-    SELECT wanted.key, commonest.id, commonest.exception, commonest.queues
+    SELECT wanted.key, commonest.id, commonest.exception, commonest.queues, commonest.has_tasks
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
         WITH holder AS (
-            SELECT slot.message_id AS id, job.queue, job.exception
+            SELECT slot.message_id AS id, job.queue, job.exception, job.event_id
             FROM (
                 SELECT message_id FROM pgbus_semaphore_slots WHERE key = wanted.key ORDER BY ordinal LIMIT %(limit)s::int
             ) AS slot
             CROSS JOIN LATERAL (
-                SELECT queue, errors -> -1 ->> 'exception' AS exception
+                SELECT queue, errors -> -1 ->> 'exception' AS exception, event_id
                 FROM pgbus_delayed
                 WHERE id = slot.message_id
                 OFFSET 0
             ) AS job
         )
-        SELECT min(id) AS id, exception, ARRAY(SELECT DISTINCT queue::text FROM holder) AS queues
+        SELECT min(id) AS id, exception, ARRAY(SELECT DISTINCT queue::text FROM holder) AS queues,
+               bool_or(event_id IS NULL) AS has_tasks
         FROM holder
         GROUP BY exception
         ORDER BY count(*) DESC, 1

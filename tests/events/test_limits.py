@@ -27,19 +27,20 @@ from django_pgbus import (
     task,
 )
 from django_pgbus.concurrency import operations
-from django_pgbus.events import metrics, subscriptions
+from django_pgbus.events import metrics, stats, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.execution import runnable
 from django_pgbus.execution.executor import Executor, JobRun
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
+from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, ProcessedEvent, Slot
 from django_pgbus.queues.message import Level, identity_of
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import key_masking
+from django_pgbus.reporting import key_masking, notes
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.tasks.redriving import redrive
@@ -48,6 +49,7 @@ from tests.events.examples import run_all, seen, take
 from tests.support.queueing import claim
 from tests.support.running import run_burst
 from tests.support.statements import LockGuard
+from tests.support.terminal import pgbus
 
 pytestmark = pytest.mark.django_db
 committing = pytest.mark.django_db(transaction=True)
@@ -456,6 +458,34 @@ def test_the_events_page_and_the_metrics_count_parked_events(admin_client):
     readings = mock.Mock()
     metrics.read_events(readings)
     readings.set.assert_any_call(metrics.COPIES, Count(1), "parked")
+
+
+@pytest.mark.parametrize(("topic", "key"), [("limited.above", "payout-1"), ("limited.secret", "login-hunter2")])
+def test_an_event_shows_that_its_job_waits_for_a_slot(admin_client, topic, key):
+    set_concurrency_limit(key, 0)
+    publish(topic, {"id": 1, "password": "hunter2"})
+    assert deliver() == []
+    event_id = BlockedExecution.objects.get().event_id
+    assert [copy.waits_for for copy in (*stats.pending(), *stats.copies(event_id))] == ["semaphore"] * 2
+
+    def page():
+        return admin_client.get(reverse("admin:pgbus_subscription_changelist"), {"q": str(event_id)}).text
+
+    assert str(texts_for("semaphore").state) in page()
+    assert "hunter2" not in page()
+    assert pgbus("pause", "--key", key).code == 0
+    assert "hunter2" not in page()
+
+
+def test_no_circuit_breaker_is_suggested_for_a_handler():
+    ERRORS.append(OSError())
+    for _ in range(2):
+        publish("limited.above", {"id": 1})
+    deliver()
+    [note] = notes.retry_notes()
+    assert "pgbus pause --key" in note
+    assert "breaker" not in note
+    assert "task" not in note
 
 
 def test_the_test_helpers_list_a_parked_event_as_an_event():
