@@ -50,6 +50,11 @@ SESSION = Statement(
 SERVER_IDENTITY = """extract(epoch FROM pg_postmaster_start_time()) || '/'
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)"""
 
+# True if the row `worker` has a recent heartbeat and runs the group in the rows `stream` and `groups`. `worker.streams` is
+# a text such as "a/b, a/c". A name may contain a comma, so the text is searched instead of being split.
+RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
+    AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
+
 # Reads the server's identity. A worker passes it as `server` to the statements that rely on what it has cached.
 SERVER = Statement(
     sql=f"""

@@ -14,7 +14,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.claiming_sql import WITH_APPENDERS
 from django_pgbus.streams.logs_sql import LogStatement
-from django_pgbus.streams.sql import holds_up_key, is_halting
+from django_pgbus.streams.sql import RUNS_GROUP, holds_up_key, is_halting
 
 # --- streams ----------------------------------------------------------------------------------------------
 
@@ -389,11 +389,6 @@ STREAMS_WITH_WORK = Statement(
     LIMIT %(max_rows)s::int
     """
 )
-
-# True if the row `worker` has a recent heartbeat and runs the group in the rows `stream` and `groups`. `worker.streams` is
-# a text such as "a/b, a/c". A name may contain a comma, so the text is searched instead of being split.
-RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
-    AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
 
 # Finds a worker that runs a group.
 WORKER_OF_GROUP = Statement(

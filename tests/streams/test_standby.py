@@ -137,6 +137,15 @@ def test_a_retry_goes_to_another_process_than_the_one_in_which_it_failed(stream)
         until(lambda: second.steps() or not failed())
 
 
+def test_a_peer_is_found_if_the_name_of_the_group_has_a_comma(stream):
+    WorkerFactory(streams="other/group, ledger/net, gross")
+    with fleet(stream, a_group(fails_once, group="net, gross", backoff=3600)) as (first, _):
+        execute("UPDATE pgbus_stream_exceptions SET due_at = now()")
+        first.steps(2)
+        assert [one.status for one in failed()] == ["ready"]
+        end_head_start(first)
+
+
 def test_a_process_in_which_a_call_has_failed_claims_only_what_the_others_leave(stream):
     with_a_peer()
     with fleet(stream, a_group(fails_once, backoff=3600)) as (first, _):
