@@ -28,6 +28,8 @@ from django_pgbus.compat import AnyTask, AnyTaskResult, InvalidTask, task_enqueu
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique, PgbusError
 from django_pgbus.jobs import stats
+from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.statement import UNDEFINED_OBJECT_SQLSTATES, migrate_command
 from django_pgbus.reporting import formatting
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.lookup import find_task
@@ -55,7 +57,11 @@ def errors_as_refusals(attempt: str) -> Iterator[None]:
     except Exception as error:  # The project's own code, such as a function that computes a key, may raise anything.
         error_name = type(error).__name__
         logger.error("Failed to %s: %s.", attempt, error_name)
-        raise RefusedError(gettext("The action failed with %(error)s.") % {"error": error_name}, failed=True) from None
+        sentences = [gettext("The action failed with %(error)s.") % {"error": error_name}]
+        if sqlstate(error) in UNDEFINED_OBJECT_SQLSTATES:
+            hint = gettext("Are the migrations of pgbus applied? Run `%(command)s`.")
+            sentences.append(hint % {"command": migrate_command(database())})
+        raise RefusedError(" ".join(sentences), failed=True) from None
 
 
 class EnqueueForm(forms.Form):

@@ -112,11 +112,16 @@ def statements_are_prepared() -> bool:
     return cursors is not None and cursors.session is connection.connection
 
 
+def migrate_command(alias: str) -> str:
+    """Return the command that applies the migrations to a database."""
+    option = "" if alias == DEFAULT_DB_ALIAS else f" --database {alias}"
+    return f"python manage.py migrate{option}"
+
+
 def _suggest_migrate(error: ProgrammingError, alias: str) -> None:
     """Add a hint to the message if one of our tables, columns or functions does not exist."""
     if getattr(error.__cause__, "sqlstate", None) in UNDEFINED_OBJECT_SQLSTATES:
-        option = "" if alias == DEFAULT_DB_ALIAS else f" --database {alias}"
-        error.args = (f"{error}\nAre the migrations of pgbus applied? Run `python manage.py migrate{option}`.",)
+        error.args = (f"{error}\nAre the migrations of pgbus applied? Run `{migrate_command(alias)}`.",)
 
 
 @lru_cache(maxsize=256)

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import pytest
 from django.utils import timezone
 
-from django_pgbus import pause_queue, schedule
+from django_pgbus import ensures_uniqueness, pause_queue, schedule, task
 from django_pgbus.models import Delayed, Message, Schedule
 from django_pgbus.queues import stats
 from django_pgbus.testing import run_enqueued
@@ -15,9 +15,15 @@ from django_pgbus.workflows.models import WorkflowMessage
 from tests import jobs
 from tests.admin.workflow_jobs import echoes
 from tests.support import queueing
+from tests.support.sessions import execute
 from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
+
+
+@ensures_uniqueness(key=lambda: "report")
+@task
+def report(): ...
 
 
 def waiting(key="paid"):
@@ -95,3 +101,10 @@ def test_send_tells_a_stored_message_from_a_duplicate_and_refuses_bad_input():
 def test_on_call_enqueue_a_task():
     assert pgbus("enqueue", echoes.module_path, "--args", "[1, 2]").code == 2
     assert document("enqueue", echoes.module_path, "--args", '["a"]')["id"] == Message.objects.get().pk
+
+
+def test_enqueue_suggests_migrate_if_a_database_function_is_missing():
+    execute("DROP FUNCTION pgbus_send_unique")
+    result = pgbus("enqueue", report.module_path)
+    assert result.code == 1
+    assert "manage.py migrate" in result.err
