@@ -385,13 +385,13 @@ def test_a_credential_in_a_key_is_masked():
 @pytest.mark.parametrize("topic", ["limited.above", "limited.wrapped", "limited.class"])
 def test_a_key_is_masked_once_a_deploy_declares_its_value_sensitive(topic):
     ids = [start(topic, id="DE89370400").id, park(topic, id="DE89370400")]
-    assert key_masking.names_of(ids) == {}
+    assert key_masking.key_names_of_jobs(ids) == {}
 
     [handler] = [handler for handler in handlers.values() if topic in handler.patterns]
     handlers[handler.path] = replace(handler, policy=replace(handler.policy, sensitive=("id",)))
 
     for id in ids:
-        assert key_masking.names_of([id]) == {"payout-DE89370400": f"payout-{MASK}"}
+        assert key_masking.key_names_of_jobs([id]) == {"payout-DE89370400": f"payout-{MASK}"}
 
 
 def test_the_key_function_runs_in_the_tenant_of_the_event(settings):
