@@ -41,7 +41,7 @@ from django_pgbus.postgres.retrying import (
     is_temporary,
     sqlstate,
 )
-from django_pgbus.queues.leases import LeaseDoubt
+from django_pgbus.queues.leases import mark_lost
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 
@@ -292,8 +292,7 @@ class Commit:
         if end.settled_before([self.delivery]):
             return False
         # Record the loss as the heartbeat would, so that the worker treats the run as superseded and not as failed.
-        LeaseDoubt.of(self.delivery).is_gone = True
-        self.delivery.superseded = True
+        mark_lost(self.delivery)
         raise timeouts.Aborted
 
     def _lock_or_take_back(self) -> bool:
