@@ -369,7 +369,11 @@ def rebuild(node: Any, path: str, parent: object = None) -> Any:
                 return rebuild_error(node, path)
             case "object" if "local" not in node:
                 return _rebuild_object(node, path)
-    # The value was not stored, its kind is unknown to this release, or rebuilding it has failed.
+    return _stand_in(node, path)
+
+
+def _stand_in(node: dict[str, Any], path: str) -> Unstored:
+    """Replace a value that was not stored, is of a kind unknown to this release, or could not be rebuilt."""
     defaults = {"classes": ["?"], "reason": "its class cannot be imported or has changed", "true": False}
     stand_in = Unstored(path, defaults | node)
     _set_attributes(stand_in, node, path)
