@@ -94,8 +94,7 @@ def is_failure(outcome: Outcome) -> bool:
             return False
         return outcome.reason != EXPECTED
 
-    # The other reason, "snoozed", uses no attempt.
-    return isinstance(outcome, Rescheduled) and outcome.reason == "retry"
+    return isinstance(outcome, Rescheduled) and outcome.uses_attempt
 
 
 def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
@@ -145,12 +144,9 @@ def outcome_of_failure(
     is_excused: bool = False,
 ) -> Rescheduled | DeadLettered:
     """
-    Return a retry after `delay` seconds, or a dead letter if `delay` is None.
+    Return a retry after `delay` seconds, or a dead letter with `reason` if `delay` is None.
 
     If the task has retried itself, pass its request as `retry`, because that may change the job's arguments or queue.
-
-    An uncounted retry is stored with the reason "snoozed", so that it uses no attempt. Pass `is_excused` with it, or traces
-    would show a snooze instead of a failure.
     """
     delivery = invocation.delivery
     ran_for = ended - invocation.began
@@ -158,12 +154,11 @@ def outcome_of_failure(
         return Rescheduled(
             delivery=delivery,
             delay=delay,
-            reason=reason,
+            cause="excused_failure" if is_excused else "failure",
             error=json.dumps(entry),
             ran_for=ran_for,
             ended=ended,
             replacement=retry.replacement if retry else None,
-            is_excused=is_excused,
         )
 
     # Say the worker died in attempt 1, and the task must not run again. This claim was counted as attempt 2 but has run
@@ -194,7 +189,6 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
         case DeadLettered():
             trace.outcome = "dead"
         case Rescheduled():
-            # An excused failure is stored as a snooze, but is traced as a failure.
             trace.outcome = "snoozed" if outcome.counts_as_snooze else "failed"
 
     # Take the error from its stored form, in which the job's secrets are masked.
@@ -329,7 +323,7 @@ def snoozed(
     return Rescheduled(
         delivery=invocation.delivery,
         delay=seconds,
-        reason="snoozed",
+        cause="snooze",
         error=None,
         ran_for=ended - invocation.began,
         ended=ended,

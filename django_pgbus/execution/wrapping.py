@@ -161,7 +161,7 @@ def _public_outcome(invocation: Invocation, outcome: Outcome) -> JobOutcome:
             return JobOutcome(state="succeeded", return_value=invocation.value)
         case Cancelled():
             return JobOutcome(state="cancelled", error=invocation.error)
-        case Rescheduled(reason="snoozed"):  # This includes a failure that uses no attempt.
+        case Rescheduled(uses_attempt=False):
             return JobOutcome(state="snoozed", delay=outcome.delay)
         case Rescheduled():
             return JobOutcome(state="retrying", error=invocation.error, delay=outcome.delay)

@@ -271,7 +271,7 @@ def test_the_last_ten_errors_are_kept():
     for number in range(13):
         delivery = claim_one()
         error = f'{{"exception": "E{number}", "traceback": ""}}'
-        end.retry([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        end.retry([Rescheduled(delivery=delivery, delay=0, cause="failure", error=error, ran_for=0, ended=0)], 0)
         make_due(id)
         recover.move_due(["default"])
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]
@@ -283,7 +283,7 @@ def test_excused_runs_never_evict_the_last_counted_error(excuse, counted, oldest
     (id,) = put()
     for number in range(13):
         error = f'{{"exception": "E{number}"}}' if number in counted else f'{{"exception": "E{number}", {excuse}}}'
-        end.retry([Rescheduled(delivery=claim_one(), delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        end.retry([Rescheduled(delivery=claim_one(), delay=0, cause="failure", error=error, ran_for=0, ended=0)], 0)
         make_due(id)
         recover.move_due(["default"])
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in (oldest, *range(4, 13))]

@@ -100,8 +100,9 @@ def complete_transactional(delivery: Delivery, result: str = "null") -> bool:
 def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> dict[int, bool]:
     now = time.monotonic()
     error = None if reason == "snoozed" else ERROR
+    cause = "snooze" if reason == "snoozed" else "failure"
     return (end.snooze if reason == "snoozed" else end.retry)(
-        [Rescheduled(delivery=d, delay=delay, reason=reason, error=error, ran_for=0.1, ended=now) for d in deliveries],
+        [Rescheduled(delivery=d, delay=delay, cause=cause, error=error, ran_for=0.1, ended=now) for d in deliveries],
         now,
     )
 
@@ -111,7 +112,7 @@ def snooze(*deliveries: Delivery, delay: float = 60.0) -> dict[int, bool]:
 
 
 def await_code(*deliveries: Delivery) -> dict[int, bool]:
-    common = {"delay": 60.0, "reason": "snoozed", "error": None, "ran_for": 0.0, "ended": 0.0}
+    common = {"delay": 60.0, "cause": "snooze", "error": None, "ran_for": 0.0, "ended": 0.0}
     return end.await_code([Rescheduled(delivery=d, need=Need("task", d.task), **common) for d in deliveries], 0.0)
 
 

@@ -24,7 +24,9 @@ def success(delivery, result="null"):
 
 
 def retry(delivery, delay=0.0, error=ERROR):
-    return Rescheduled(delivery=delivery, delay=delay, reason="retry", error=error, ran_for=0.1, ended=time.monotonic())
+    return Rescheduled(
+        delivery=delivery, delay=delay, cause="failure", error=error, ran_for=0.1, ended=time.monotonic()
+    )
 
 
 def dead_lettered(delivery):

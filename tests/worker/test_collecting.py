@@ -79,7 +79,7 @@ def test_short_successes_share_a_write_and_a_wake_up(completer):
         lambda: success(batch=1),
         lambda: success(discard=True),
         lambda: success(level=Level("default", 0, suspect=True)),
-        lambda: Rescheduled(delivery=job(), delay=0.0, reason="retry", error=None, ran_for=0.0, ended=0.0),
+        lambda: Rescheduled(delivery=job(), delay=0.0, cause="failure", error=None, ran_for=0.0, ended=0.0),
         lambda: DeadLettered(delivery=job(), reason="exhausted", error=None, ran_for=0.0, ended=0.0),
         lambda: Requeued(delivery=job(), ran_for=0.0),
     ],

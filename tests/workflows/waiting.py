@@ -44,7 +44,7 @@ def suspend(*deliveries, key="k", also=()):
     wait = AwaitedStep(step="it", key=key, also=tuple(also))
     return reschedule(
         *(
-            Rescheduled(delivery=one, delay=3600, reason="snoozed", error=None, ran_for=0, ended=0, wait=wait)
+            Rescheduled(delivery=one, delay=3600, cause="snooze", error=None, ran_for=0, ended=0, wait=wait)
             for one in deliveries
         )
     )

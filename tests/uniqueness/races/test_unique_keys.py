@@ -509,7 +509,7 @@ def test_a_key_is_freed_once_even_if_the_commit_reply_was_lost(
     waiting = enqueue(alone_and_one, "k", "s")
     third = enqueue(alone_and_one, "k", "s")
     made = (
-        Rescheduled(delivery=delivery, delay=60, reason="snoozed", error=None, ran_for=0.1, ended=0.0)
+        Rescheduled(delivery=delivery, delay=60, cause="snooze", error=None, ran_for=0.1, ended=0.0)
         if outcome == "snooze"
         else outcome(delivery, 60)
         if outcome is retry
