@@ -189,7 +189,7 @@ def take_read_errors(job: Delivery) -> list[PoolCall]:
     """
     Return the failed pool calls whose errors `job` has read from their futures, and forget them.
 
-    The job's `workflow` asks for these, because its code may have caught such an error and acted on it.
+    The job's `step_state` asks for these, because its code may have caught such an error and acted on it.
     """
     calls_by_parent = _read_errors.get(job, {})
 
@@ -521,7 +521,7 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
         if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
             pool_call.first_read_at_by_reader.setdefault(current_pool_call(), time.monotonic())
             if pool_call.has_raised:
-                # The job's code may act on the error, which its `workflow` must know.
+                # The job's code may act on the error, which its `step_state` must know.
                 _add_read_error(origin.job, pool_call)
         del future  # Avoid a reference cycle: the future holds its exception, whose traceback holds this frame.
 
@@ -529,9 +529,9 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
 def _add_read_error(job: Delivery, call: PoolCall) -> None:
     _read_errors.setdefault(job, {})[call.parent] = call
 
-    # A job has no `workflow` until its first step, which then takes the errors that were read before.
-    if job.workflow is not None:
-        job.workflow.take_read_errors()
+    # A job has no `step_state` until its first step, which then takes the errors that were read before.
+    if job.step_state is not None:
+        job.step_state.take_read_errors()
 
     if job not in _running_jobs:  # This thread has outlived its job, so nothing else would remove the entry.
         _read_errors.pop(job, None)

@@ -262,7 +262,7 @@ def _is_kept_after_success(job: Delivery, log: Buffer) -> bool:
     if log.relayed:  # The child has decided, because the workflow's steps ran there.
         return bool(log.relayed.is_kept_after_success)
     # A workflow snoozes to retry a failed step. That run looks as if it went well, but its log is needed.
-    return log.keep == "always" or bool(job.workflow and job.workflow.has_failed_step)
+    return log.keep == "always" or bool(job.step_state and job.step_state.has_failed_step)
 
 
 def _excerpt(job: Delivery, log: Buffer, *, has_run_ended: bool = False) -> Excerpt:

@@ -113,7 +113,7 @@ def _job_expired(*, delivery: Any, **kwargs: Any) -> None:
 def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
     # The delay of a receive() or a gather() is only an upper limit. The step's name is omitted: it may contain a secret.
     wait = getattr(delivery.halt, "wait", None)
-    step = delivery.workflow.known_steps.get(wait.step) if wait else None
+    step = delivery.step_state.known_steps.get(wait.step) if wait else None
     if step is None or step.kind == "sleep":
         logger.info("%s snoozed for %.1f s.", job_label(delivery), delay)
     else:

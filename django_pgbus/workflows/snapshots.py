@@ -118,8 +118,8 @@ class Unstored:
 
     def __refuse(self, *args: Any, **kwargs: Any) -> NoReturn:
         error, job = self.__error(), scope.running_job()
-        if job is not None and job.workflow is not None and not _is_suppressing.get():
-            job.workflow.halt_and_raise(error)
+        if job is not None and job.step_state is not None and not _is_suppressing.get():
+            job.step_state.halt_and_raise(error)
         raise error
 
     __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = __hash__ = __call__ = __refuse

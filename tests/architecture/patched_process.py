@@ -200,7 +200,7 @@ def threads(*order):
 
     for library in order:
         globals()[library]()
-    job, seen = mock.Mock(workflow=None), []
+    job, seen = mock.Mock(step_state=None), []
     job_began(job)
     current_job.set(job)
     within = scope.thread_state.scope = scope.Scope(threading.current_thread())

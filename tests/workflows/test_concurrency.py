@@ -86,7 +86,7 @@ async def postponing_beside_waits(func, *names):
     """Run `func` as a step once the waits with these names are stored."""
 
     async def ship():
-        await until(lambda: current_job.get().workflow.known_steps.keys() >= set(names))
+        await until(lambda: current_job.get().step_state.known_steps.keys() >= set(names))
         return func()
 
     return await workflows.astep("ship", ship)
@@ -161,7 +161,7 @@ def test_a_run_stores_its_steps_in_flight_before_it_ends(fails):
 
     async def slow():
         calls.append("slow")
-        await until(lambda: current_job.get().workflow.has_ended)
+        await until(lambda: current_job.get().step_state.has_ended)
 
     async def workflow():
         left_behind = asyncio.create_task(workflows.astep("slow", slow))
@@ -355,7 +355,7 @@ def test_a_run_waits_for_the_steps_of_its_threads():
 
     def workflow():
         workflows.step("first", int)
-        run = current_job.get().workflow
+        run = current_job.get().step_state
         submit(pool, workflows.step, "slow", lambda: slow(run))
         assert started.wait(TIMEOUT_SECONDS)
 
@@ -446,7 +446,7 @@ def test_a_slow_replay_fails_its_attempt_instead_of_changing_the_winner(monkeypa
 
     async def workflow():
         monkeypatch.setattr(patience, "SECONDS", (0.05 if delays[0] else 3600,))
-        south = workflows.astep("south", lambda: until(lambda: len(current_job.get().workflow.known_steps) > 1))
+        south = workflows.astep("south", lambda: until(lambda: len(current_job.get().step_state.known_steps) > 1))
         arms = [asyncio.create_task(one) for one in (north(), south)]
         done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)
         await workflows.astep(f"book {(winner := done.pop().result())}", lambda: write_effect(str(winner)))
@@ -533,7 +533,7 @@ def test_a_cancellation_is_dropped_if_the_error_that_caused_it_does_not_recur(
 
     async def fail():
         if errors:
-            await until(lambda: started or current_job.get().workflow.known_steps)
+            await until(lambda: started or current_job.get().step_state.known_steps)
             asyncio.get_running_loop().call_later(0.01, is_cancelled.set)
             raise errors.pop()
 
@@ -661,7 +661,7 @@ def answer_after(work):
     """Run a job that waits for a message, and sends it in another task once `work()` is done. Return the result."""
 
     async def ask():
-        await until(lambda: "answer" in current_job.get().workflow.known_steps)
+        await until(lambda: "answer" in current_job.get().step_state.known_steps)
         await work()
         await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
 

@@ -298,7 +298,9 @@ def test_errors_and_reprs_do_not_show_secrets():
 
     def workflow(token):
         workflows.step(f"use {token}", lambda: token)
-        shown.append(repr([current_job.get(), *current_job.get().workflow.steps.values()]).replace(f"use {token}", ""))
+        shown.append(
+            repr([current_job.get(), *current_job.get().step_state.steps.values()]).replace(f"use {token}", "")
+        )
         workflows.step(f"use {token}", lambda: token)
 
     result = run_to_end(workflow, scripted_with_secret, "hunter2hunter2")
@@ -417,7 +419,7 @@ def test_a_suspension_waits_for_concurrent_steps(together):
 
     async def slow():
         calls.append("started")
-        while "nap" not in current_job.get().workflow.known_steps:  # noqa: ASYNC110
+        while "nap" not in current_job.get().step_state.known_steps:  # noqa: ASYNC110
             await asyncio.sleep(0.001)
         await asyncio.sleep(0.02)
 
