@@ -43,10 +43,10 @@ UNBOUNDED = [
     "contrib/celery/receiving.py: Channel._offer",
     # These are savepoints in the caller's transaction.
     "batches/finish.py: open_batch",
-    "postgres/cleanup.py: savepoint_per_query.guard",
+    "postgres/cleanup.py: savepoint_per_query.in_savepoint",
     "releases/first_names.py: load",
     "streams/appending.py: _insert_with_retries",
-    "observability/snapshot.py: ScrapeSnapshot.part",
+    "observability/snapshot.py: ScrapeSnapshot.section",
     "worker/stats.py: _without_work",
     # Only a request to the admin calls this.
     "tasks/reruns.py: one_request_at_a_time",

@@ -66,7 +66,7 @@ def test_the_limit_outlasts_a_savepoint_that_is_rolled_back(in_worker):
 
 
 def test_the_snapshot_of_a_probe_in_a_worker_has_the_limit(in_worker):
-    with open_snapshot() as snapshot, snapshot.part():
+    with open_snapshot() as snapshot, snapshot.section():
         assert limit() == "47s"
         assert execute("SHOW transaction_isolation") == [("repeatable read",)]
 
