@@ -39,7 +39,7 @@ def statements_of(monkeypatch):
 
         return record
 
-    for name in ("row", "rows", "tuples", "count"):
+    for name in ("row", "rows", "tuples", "execute"):
         monkeypatch.setattr(Statement, name, recording(getattr(Statement, name)))
 
     def statements_of(function):

@@ -235,7 +235,7 @@ def in_one_message(request, monkeypatch):
 @pytest.fixture
 def lose(monkeypatch, in_one_message):
     """Let the reply to the next COMMIT of ours be lost, whether it took effect or not."""
-    owner, name = (Statement, "count") if in_one_message else (BaseDatabaseWrapper, "_commit")
+    owner, name = (Statement, "execute") if in_one_message else (BaseDatabaseWrapper, "_commit")
 
     def arrange(*, took_effect):
         commit = getattr(owner, name)

@@ -197,7 +197,7 @@ def test_a_rolled_back_routing_routes_nothing():
     router = Router()
     router.probe()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(routing_sql.ADVANCE_CURSOR.__class__, "count", None)
+        patch.setattr(routing_sql.ADVANCE_CURSOR.__class__, "execute", None)
         with pytest.raises(TypeError):
             router.route()
     assert (sent(), cursor()[:2]) == ([], (0, 0))
