@@ -86,7 +86,8 @@ def test_a_group_claims_ahead_again_if_only_async_jobs_follow_the_stale_ones(gro
     assert group.take_stale()
     group.threads.busy = 0
     is_async = mock.patch(
-        "django_pgbus.worker.pools.queue_group.runnable_if_loaded", return_value=mock.Mock(is_async=True)
+        "django_pgbus.worker.pools.queue_group.runnable_if_loaded",
+        return_value=mock.Mock(is_async=True, computes_keys=False),
     )
     with is_async, mock.patch.object(group, "_prepare"):
         fill(group)
