@@ -186,6 +186,4 @@ def attribute_assignments(tree):
                     yield ast.unparse(target.value), target.attr, ast.unparse(node.value)
         elif isinstance(node, ast.Call) and root_of(node.func) == "setattr":
             owner, name, value = node.args
-            if ast.unparse(name) == "ON_RULE_ATTRIBUTE":  # The package's own mark on a handler, which replaces nothing.
-                continue
             yield ast.unparse(owner), name.value if isinstance(name, ast.Constant) else "*", ast.unparse(value)

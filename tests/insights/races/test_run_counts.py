@@ -110,7 +110,7 @@ def test_counts_that_were_certainly_not_written_are_kept(statement, monkeypatch)
         def tuples(self, **params):
             raise OperationalError("server closed the connection unexpectedly")
 
-        count = tuples
+        execute = tuples
 
     with monkeypatch.context() as patched:
         patched.setattr(f"django_pgbus.{statement}", Lost())
