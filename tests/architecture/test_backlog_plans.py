@@ -188,6 +188,27 @@ def test_a_job_that_gives_way_does_not_read_the_backlog(caller, waits_for):
     assert 0 < scan["Actual Rows"] + scan.get("Rows Removed by Filter", 0) <= MAX_ROWS
 
 
+@pytest.mark.parametrize("name", ["KEYS", "WAITING_FOR"])
+def test_a_list_of_keys_does_not_read_the_backlog_of_another_key(caller, name):
+    statement = readers(PARKED_JOBS)[f"limits.concurrency_stats_sql.{name}"]
+    params = parameters(statement, TARGETS[0], "semaphore")
+    params |= {"keys": ["a", "b"], "kinds": ["semaphore"] * 2, "limit": 1_000_000, "max_per_key": 10_000}
+
+    def plan():
+        with connection.connection.transaction(force_rollback=True):
+            # A copy keeps the dead rows from the other tests. They make the index look expensive.
+            execute("CREATE TEMPORARY TABLE pgbus_blocked_executions (LIKE pgbus_blocked_executions INCLUDING ALL)")
+            execute("INSERT INTO pgbus_blocked_executions SELECT * FROM pgbus_backlog.pgbus_blocked_executions")
+            execute("UPDATE pgbus_blocked_executions SET key = 'second', priority = mod(id, 7)")
+            execute("ANALYZE pgbus_blocked_executions")
+            return explained(statement.sql, params, analyze=True)
+
+    caller.do(fill, "pgbus_blocked_executions", ONE_KEY)
+    scans = [node for node in caller.do(plan) if node.get("Relation Name") in PARKED_JOBS]
+    assert scans
+    assert [node["Alias"] for node in scans if reads_backlog(node)] == []
+
+
 def test_every_exemption_names_a_statement():
     names = readers(ALL_TABLES)
     assert [pattern for pattern in EXEMPT if not any(fnmatchcase(name, pattern) for name in names)] == []
