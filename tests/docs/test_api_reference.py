@@ -65,7 +65,7 @@ def described_paths() -> set[str]:
 
 def test_every_public_name_is_in_the_reference() -> None:
     missing = set(public_paths()) - described_paths()
-    assert not missing, "add them to docs/api_contents.py, and run `python3 dev.py run docs/generate.py`"
+    assert not missing, "add them to docs/generators/api_contents.py, and run `python3 dev.py run docs/generate.py`"
 
 
 def test_every_public_name_has_a_docstring() -> None:

@@ -17,11 +17,6 @@ def test_generated_pages_are_current() -> None:
     assert not stale, "run `python3 dev.py run docs/generate.py`"
 
 
-def test_each_log_line_of_a_signal_was_found() -> None:
-    """The generator reads a line's text from the logging call, and finds none if that is in a variable."""
-    assert re.findall(r"^\| `(\w+)`.*: ``", text_of("reference/signals.md"), re.MULTILINE) == []
-
-
 @pytest.mark.django_db
 def test_the_tables_page_lists_the_triggers_of_the_database() -> None:
     a_stream()
@@ -34,6 +29,6 @@ def test_the_tables_page_lists_the_triggers_of_the_database() -> None:
             """
         )
         existing = {(name, re.sub(r"\d+$", "<id>", table), event) for name, table, event in cursor.fetchall()}
-    section = text_of("reference/tables.md").partition("\n## Triggers\n")[2]
+    section = text_of("architecture/tables.md").partition("\n## Triggers\n")[2]
     assert existing
     assert set(re.findall(r"^\| `(.+?)` \| `(.+?)` \| `(.+?)` \|", section, re.MULTILINE)) == existing

@@ -1,5 +1,5 @@
 """
-Render the pages of `api_contents.py` from signatures and docstrings. `generate.py` writes them.
+Render the pages of `api_contents.py` from signatures and docstrings. `docs/generate.py` writes them.
 
 A docstring is Markdown, with three additions:
 
@@ -23,7 +23,7 @@ from inspect import Parameter
 from pkgutil import resolve_name
 from typing import Any
 
-from api_contents import INDEX, PAGES, Name
+from generators.api_contents import INDEX, PAGES, Name
 
 SIGNATURE_WIDTH = 80
 ERROR_PARAMETERS = {"bare", "unknown"}  # They exist only to explain a wrong call.

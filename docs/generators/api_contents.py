@@ -264,8 +264,8 @@ PAGES = {
         "Operations API",
         """
         These names perform the actions of [the admin](../../guides/admin.md) from code, read
-        [statistics](../../guides/insights.md), and set up [monitoring](../../guides/monitoring.md),
-        [tracing](../../guides/tracing.md), [MCP](../../guides/mcp.md) and [routing](../../guides/routing.md).
+        statistics, and set up [monitoring and MCP](../../guides/monitoring.md), [tracing](../../guides/tracing.md) and
+        [routing](../../operations/postgresql.md).
 
         The argument `ids` takes job ids as integers, such as `[int(result.id)]`. The argument `most` limits the length
         of a list.
