@@ -17,8 +17,9 @@ API, the admin or `django_pgbus.tasks.lifecycle`, which keep related columns con
 As an exception, you can delete stream entries, and most archived jobs with their logs and progress.
 [Erasing data](../operations/data-and-privacy.md#erasing-data) lists the supported deletions.
 
-Each stream also has a table `pgbus_stream_<id>`, such as `pgbus_stream_1`. It is partitioned by position, and has the columns
-`position`, `appended_at` and `payload`. [Streams](../guides/streams.md) explains how other programs can write to it."""
+Each stream also has a table `pgbus_stream_<id>`, such as `pgbus_stream_1`. It is partitioned by position, and has the
+columns `position`, `appended_at` and `payload`. [Streams](../guides/streams.md) explains how other programs can write
+to it."""
 
 OTHERS_INTRO = """## Other tables
 
