@@ -115,9 +115,7 @@ def test_a_credentials_file_without_a_jwt_is_refused(settings, nats_broker, tmp_
 
 
 def test_the_guides_permissions_suffice_and_keep_the_databases_apart(nats_installed, settings):
-    (config,) = [
-        block.text for block in blocks_of("reference/multiple-databases.md") if "authorization {" in block.text
-    ]
+    (config,) = [block.text for block in blocks_of("guides/multiple-databases.md") if "authorization {" in block.text]
     inbox = BrokerSubscription("east~default", "pgbus.east.>")
 
     def connect(user, origin=None, **options):

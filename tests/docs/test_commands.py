@@ -20,33 +20,39 @@ from unittest import mock
 import pytest
 from django.utils import timezone
 
-from django_pgbus import JobNotUnique, publish
+from django_pgbus import JobNotUnique, pause_queue, publish
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import runnable
-from django_pgbus.models import Archived, DeadLetter, EntryException, Message, Slot, Subscription
-from django_pgbus.queues import operation_sql
+from django_pgbus.execution import runnable, shortages
+from django_pgbus.models import Archived, DeadLetter, EntryException, Message, QueueState, Slot, Subscription, Worker
+from django_pgbus.queues import operation_sql, stacks
 from django_pgbus.tasks import registry
-from tests.support import constrained
-from tests.support.factories import IdleWorkerFactory
+from django_pgbus.worker.loops import completer
+from tests.releases.deployed import deployed  # noqa: F401
+from tests.schedules.support import empty_registry  # noqa: F401
+from tests.support import constrained, stored
+from tests.support.factories import ElectionFactory, IdleWorkerFactory
 from tests.support.pages import blocks_of, text_of
-from tests.support.queueing import COMMITTED
+from tests.support.queueing import COMMITTED, claim_one
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker, run_burst
 from tests.support.scenes import let_pass
 from tests.support.terminal import Keyboard, document, pgbus
 from tests.support.waiting import until
+from tests.worker.test_busy_database import failing, recover
 
 pytestmark = COMMITTED
 
 README = "../README.md"
 ADMIN = "guides/admin.md"
 TUTORIAL = "tutorial.md"
-COMMAND_LINE = "guides/command-line.md"
+DEPLOYING = "operations/deploying.md"
 EVENTS = "guides/events.md"
+FAILURES = "guides/failures.md"
 JOB_CONTROL = "guides/job-control.md"
 LIMITS = "guides/uniqueness-and-limits.md"
 MONITORING = "guides/monitoring.md"
+PRIVACY = "operations/data-and-privacy.md"
 STREAMS = "guides/streams.md"
 STUCK_JOBS = "guides/stuck-jobs.md"
 TASKS = "guides/tasks.md"
@@ -55,20 +61,22 @@ CORE_PAGES = [
     README,
     TUTORIAL,
     ADMIN,
-    COMMAND_LINE,
+    DEPLOYING,
     EVENTS,
+    FAILURES,
     JOB_CONTROL,
     LIMITS,
     MONITORING,
+    PRIVACY,
     STREAMS,
     STUCK_JOBS,
     TASKS,
     WORKERS,
 ]
 
-# The tasks that the guides to the command line and to stuck jobs mention, but do not show.
+# The tasks that the pages mention, but do not show.
 SHOP_TASKS = """
-from django_pgbus import limits_concurrency, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, task
 
 expired_cards = set()
 
@@ -82,6 +90,11 @@ def charge(card):
 @limits_concurrency(to=1, key=lambda order: f"order-{order}")
 @task
 def import_order(order): ...
+
+
+@ensures_uniqueness(key=lambda token: f"account-{token}")
+@task(sensitive=("token",))
+def sync_account(token): ...
 """
 
 # --- Finding and running the commands -----------------------------------------------------------------
@@ -109,8 +122,25 @@ def matching(page, pattern):
 
 def commands(page, *patterns):
     """Run the test once for each of the page's commands that matches a pattern, in which `*` stands for any text."""
-    patterns_by_page[page] += patterns
-    return pytest.mark.parametrize("command", [command for pattern in patterns for command in matching(page, pattern)])
+    return commands_of({page: patterns})
+
+
+def commands_of(patterns_of_pages):
+    """Like `commands()`, for a test that several pages share."""
+    cases = []
+    for page, patterns in patterns_of_pages.items():
+        assert page in CORE_PAGES
+        patterns_by_page[page] += patterns
+        for pattern in patterns:
+            # Without a case, pytest would drop or skip the test.
+            cases += matching(page, pattern) or [pytest.param(None, id=f"{page} has lost {pattern}")]
+    return pytest.mark.parametrize("command", cases, indirect=True)
+
+
+@pytest.fixture
+def command(request):
+    assert request.param, "No command on the page matches this test's pattern."
+    return request.param
 
 
 def run(command, placeholders=None, code=0):
@@ -244,7 +274,7 @@ def test_tutorial_shows_the_error_and_the_arguments(load, command):
     assert re.search("""['"]Bob['"]""", output)
 
 
-# --- Admin --------------------------------------------------------------------------------------------
+# --- Admin and command line ---------------------------------------------------------------------------
 
 
 @commands(ADMIN, "enqueue *")
@@ -254,24 +284,21 @@ def test_a_job_is_enqueued(shop, command):
     assert Archived.objects.get(task="shop.tasks.charge").outcome == "succeeded"
 
 
-# --- Command line -------------------------------------------------------------------------------------
-
-
-@commands(COMMAND_LINE, "status", "errors", "show 129")
+@commands_of({ADMIN: ["status", "errors", "show 129"], MONITORING: ["status"]})
 def test_a_failure_is_shown(dead_letter, command):
     output = run(command, {"129": dead_letter})
     assert "charge" in output
     assert "ValueError" in output
 
 
-@commands(COMMAND_LINE, "retry 129", "retry --task *")
+@commands(ADMIN, "retry 129", "retry --task *")
 def test_a_dead_letter_is_retried(dead_letter, command):
     run(command, {"129": dead_letter})
     run_burst()
     assert Archived.objects.get(id=dead_letter).outcome == "succeeded"
 
 
-@commands(COMMAND_LINE, "rerun --task *")
+@commands(ADMIN, "rerun --task *")
 def test_a_finished_job_runs_again(shop, command):
     shop.charge.enqueue(42)
     run_burst()
@@ -280,25 +307,34 @@ def test_a_finished_job_runs_again(shop, command):
     assert Archived.objects.filter(task="shop.tasks.charge", outcome="succeeded").count() == 2
 
 
-@commands(COMMAND_LINE, "jobs --search 4711")
-def test_jobs_are_found_by_an_argument(shop, command):
-    job_ids = {constrained.enqueue(shop.import_order, order) for order in (4711, 14711)}
-    shop.import_order.enqueue(12)
-    assert {job["id"] for job in document(*shlex.split(command))["jobs"]} == job_ids
+# --- Data and privacy -----------------------------------------------------------------------------------
 
 
-@commands(COMMAND_LINE, "show")
-def test_a_parked_job_names_its_key_and_holder(stuck_key, command):
-    output = run(f"{command} {stuck_key.parked[0]}")
-    assert "order-4711" in output
-    assert re.search(rf"\b{stuck_key.holder}\b", output)
+@commands(PRIVACY, "locks --json")
+def test_a_secret_key_is_released_by_its_reference(shop, command):
+    shop.sync_account.enqueue("s3cr3t-t0ken")
+    output = run(command)
+    assert "s3cr3t-t0ken" not in output
+    reference = re.search(r'"(masked:.+?)"', output)[1]
+    run("release KEY", {"KEY": reference})
+    shop.sync_account.enqueue("s3cr3t-t0ken")
 
 
-@commands(COMMAND_LINE, "retry --stream *")
-def test_a_retrying_entry_runs_at_once(load, command):
-    with blocked_key("ledger", "balances"):
-        run(command)
-        until(lambda: handled_payloads == ["paid", "refunded"])
+# --- Deploying ------------------------------------------------------------------------------------------
+
+
+@pytest.mark.django_db  # The changes that `deployed` makes to the database must be rolled back.
+@commands(DEPLOYING, "status --check")
+def test_the_check_fails_until_a_rename_is_remedied(deployed, command):  # noqa: F811
+    handler = "@subscribe('orders.created')\ndef {}(event): ...\n"
+    stored.stop_workers(deployed.deploy(handler.format("audit")))
+    worker = deployed.start(handler.format("log"))
+    assert "yard.tasks.log" in run(command, code=1)
+    stored.stop_workers(worker)
+    deployed.start(handler.format("log") + "audit = log\n")
+    Worker.objects.all().delete()  # Those rows serve no queue, which would also fail the check.
+    ElectionFactory(worker=IdleWorkerFactory(queues="*: 1; @*: 1").id)
+    run(command)
 
 
 # --- Events -------------------------------------------------------------------------------------------
@@ -317,6 +353,39 @@ def test_one_handler_handles_an_event_again(load, capsys, command):
     assert capsys.readouterr().out.splitlines() == [audited]
 
 
+@commands(EVENTS, "show")
+def test_a_skipped_copy_names_the_job_that_handled_the_event(load, command):
+    load("shop.handlers", first_example(EVENTS))
+    for _ in range(2):
+        publish("orders.paid", {}, event_id="order-42-paid")
+        run_burst("@*")
+    handled, skipped = Archived.objects.order_by("id")
+    assert re.search(rf"Handled by job\W+{handled.id}\b", run(f"{command} {skipped.id}"))
+
+
+# --- Failures -------------------------------------------------------------------------------------------
+
+
+@commands(FAILURES, "show")
+def test_the_stack_of_a_long_job_is_shown(shop, command):
+    job_id = constrained.enqueue(shop.charge, 42)
+    frame = stacks.Frame(file="shop/gateway.py", line=7, function="wait_for_bank", in_project=True)
+    stacks.store({claim_one(): [frame]}, "w")  # as the heartbeat does after one lease
+    assert "wait_for_bank" in run(f"{command} {job_id}")
+
+
+@commands(FAILURES, "status")
+def test_delayed_writes_are_reported(shop, monkeypatch, command):
+    monkeypatch.setattr(shortages, "LASTING_SECONDS", 0.0)
+    monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 0.0)
+    monkeypatch.setattr(completer, "MAX_WRITE_RETRIES", 1)
+    shop.charge.enqueue(42)
+    with failing("INSERT ON pgbus_archive", condition="true"), a_worker(beat=0.1):
+        until(lambda: "Finished work cannot be stored" in run(command))
+        recover()
+        until(Archived.objects.exists)
+
+
 # --- Job control --------------------------------------------------------------------------------------
 
 
@@ -329,6 +398,14 @@ def test_the_log_of_a_job_is_shown(load, command):
     if command == "show":  # The text tells the reader to pass the id.
         command = "show 17"
     assert "Exporting order 3" in run(command, {"17": job_id})
+
+
+@commands(JOB_CONTROL, "pause")
+def test_a_pause_is_shortened(command):
+    now = timezone.now()
+    pause_queue("default", until=now + timedelta(days=1))
+    run(f"{command} default --until 10m")
+    assert now < QueueState.objects.get(queue="default").paused_until < now + timedelta(hours=1)
 
 
 # --- Monitoring ---------------------------------------------------------------------------------------
@@ -351,26 +428,26 @@ def test_the_check_ignores_an_old_dead_letter(dead_letter, command):
 # --- Streams ------------------------------------------------------------------------------------------
 
 
-@commands(STREAMS, "status")
+@commands_of({STREAMS: ["status"], STUCK_JOBS: ["status"]})
 def test_a_blocked_group_is_shown(load, command):
     with blocked_key("payments", "status"):
         until(lambda: "blocked by entry" in run(command))
 
 
-@commands(STREAMS, "errors --stream *")
+@commands(STUCK_JOBS, "errors --stream *")
 def test_the_error_of_an_entry_is_shown(load, command):
     with blocked_key("payments", "status"):
         assert "The order is missing." in run(command)
 
 
-@commands(STREAMS, "retry --stream *")
+@commands(STUCK_JOBS, "retry --stream payments/*")
 def test_a_retry_unblocks_a_key(load, command):
     with blocked_key("payments", "status"):
         run(command)
         until(lambda: handled_payloads == ["paid", "refunded"])
 
 
-@commands(STREAMS, "cancel --stream *")
+@commands(STUCK_JOBS, "cancel --stream *")
 def test_a_discard_unblocks_a_key(load, command):
     with blocked_key("payments", "status"):
         run(command)
@@ -385,6 +462,27 @@ def test_a_stuck_key_is_reported(stuck_key, command):
     output = run(command)
     assert "DEGRADED" in output
     assert "order-4711" in output
+
+
+@commands(STUCK_JOBS, "jobs --search 4711")
+def test_jobs_are_found_by_an_argument(shop, command):
+    job_ids = {constrained.enqueue(shop.import_order, order) for order in (4711, 14711)}
+    shop.import_order.enqueue(12)
+    assert {job["id"] for job in document(*shlex.split(command))["jobs"]} == job_ids
+
+
+@commands(STUCK_JOBS, "show")
+def test_a_parked_job_names_its_key_and_holder(stuck_key, command):
+    output = run(f"{command} {stuck_key.parked[0]}")
+    assert "order-4711" in output
+    assert re.search(rf"\b{stuck_key.holder}\b", output)
+
+
+@commands(STUCK_JOBS, "retry --stream ledger/*")
+def test_a_retrying_entry_runs_at_once(load, command):
+    with blocked_key("ledger", "balances"):
+        run(command)
+        until(lambda: handled_payloads == ["paid", "refunded"])
 
 
 @commands(STUCK_JOBS, "locks --search 4711", "show 130")
@@ -436,7 +534,7 @@ def test_a_released_uniqueness_key_admits_a_duplicate(command):
     constrained.unique.enqueue("report")
 
 
-@commands(STUCK_JOBS, "jobs --search")
+@commands_of({EVENTS: ["jobs --search"], STUCK_JOBS: ["jobs --search"]})
 def test_a_job_is_found_by_its_argument_or_event_id(load, shop, command):
     load("shop.handlers", first_example(EVENTS))
     shop.import_order.enqueue(4711)

@@ -1,4 +1,4 @@
-"""Each recipe in the guides to events and streams keeps its promise."""
+"""Each recipe for events and streams keeps its promise."""
 
 from __future__ import annotations
 
@@ -34,6 +34,12 @@ from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 
+DEPLOYING = "operations/deploying.md"
+EVENTS = "guides/events.md"
+PRIVACY = "operations/data-and-privacy.md"
+STREAMS = "guides/streams.md"
+STUCK_JOBS = "guides/stuck-jobs.md"
+
 APP = "messages_guides"
 ANN = {"customer": 7, "email": "ann@example.com"}
 BOB = {"customer": 8, "email": "bob@example.com"}
@@ -43,11 +49,15 @@ seen = []
 
 @pytest.fixture
 def paste(monkeypatch):
-    """Return a function that loads one example into an app with mock clients and the given models."""
+    """
+    Return a function that loads one example into an app with mock clients and the given models.
+
+    If several examples on a page have the same mark, `containing` selects one by its code.
+    """
     created = {}
     Subscription.objects.all().delete()  # those of the example project
 
-    def load(guide, need, **fields_by_model):
+    def load(page, need, containing="", **fields_by_model):
         for name, fields in fields_by_model.items():
             meta = type("Meta", (), {"app_label": APP, "apps": Apps()})
             created[name] = type(name, (models.Model,), {"__module__": APP, "Meta": meta, **fields})
@@ -59,7 +69,7 @@ def paste(monkeypatch):
         monkeypatch.setitem(sys.modules, f"{APP}.clients", mock.Mock(spec=["crm", "accounting"]))
         monkeypatch.setitem(sys.modules, f"{APP}.models", SimpleNamespace(**created))
         monkeypatch.setitem(sys.modules, module.__name__, module)
-        (block,) = (block for block in blocks_of(f"guides/{guide}.md") if block.mark == f"need: {need}")
+        (block,) = (block for block in blocks_of(page) if block.mark == f"need: {need}" and containing in block.text)
         exec(compile("\n" * block.line + block.text, f"docs/{block.page}", "exec"), vars(module))
         subscriptions.declare()
         return module
@@ -99,7 +109,7 @@ def own_pid():
 
 @pytest.fixture
 def ordered(paste):
-    shop = paste("streams", "order", Order={"status": models.TextField()})
+    shop = paste(STREAMS, "order", Order={"status": models.TextField()})
     shop.payments.ensure()
     return shop
 
@@ -134,7 +144,7 @@ def test_statuses_apply_once_and_in_order_despite_failures(ordered, settings):
 )
 def test_the_commands_repair_a_blocked_key(ordered, settings, verb, expected):
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "BACKOFF_BASE": 300}
-    (block,) = (block for block in blocks_of("guides/streams.md") if block.mark == "need: repair")
+    (block,) = (block for block in blocks_of(STUCK_JOBS) if block.mark == "need: repair")
     (command,) = (line.partition(" pgbus ")[2] for line in block.text.splitlines() if f" pgbus {verb} " in line)
     for status in ("authorized", "paid", "refunded"):
         ordered.payments.append({"order": 7, "status": status})
@@ -158,7 +168,7 @@ def test_the_commands_repair_a_blocked_key(ordered, settings, verb, expected):
 @pytest.fixture
 def totals(paste):
     fields = {"customer": models.IntegerField(unique=True), "cents": models.IntegerField(default=0)}
-    shop = paste("streams", "totals", Total=fields)
+    shop = paste(STREAMS, "totals", Total=fields)
     shop.sales.ensure()
     shop.sales.append_many([{"customer": customer, "cents": 100} for customer in range(5)])
     consume_stream(shop.sales)
@@ -224,7 +234,7 @@ def report(paste, totals, monkeypatch):
     """Return a function that runs the report up to a position, and returns its result, or None if it has to wait."""
     totals.Total.objects.update(cents=100)
     monkeypatch.setitem(sys.modules, f"{APP}.streams", totals)
-    shop = paste("streams", "report")
+    shop = paste(STREAMS, "report")
 
     def run(position):
         with suppress(Snooze):
@@ -261,7 +271,7 @@ def test_a_report_waits_for_an_open_append(totals, report, in_background, rolls_
 
 
 def test_the_service_is_called_at_its_rate_and_again_after_a_refusal(paste):
-    shop = paste("events", "rate")
+    shop = paste(EVENTS, "rate")
     shop.crm.push.return_value.status_code = 429
     for order in (1, 1, 2, 3):
         publish("orders.paid", {"order": order}, event_id=f"paid-{order}")
@@ -280,7 +290,7 @@ def test_the_service_is_called_at_its_rate_and_again_after_a_refusal(paste):
 
 
 def test_both_shapes_of_a_payload_have_the_same_effect(paste):
-    shop = paste("events", "shape")
+    shop = paste(DEPLOYING, "shape")
     publish("orders.refunded", {"order": 1, "euros": 19.99})
     publish("orders.refunded", {"version": 2, "order": 1, "cents": 1999})
     deliver_published()
@@ -317,7 +327,7 @@ def snooze(message):
 def test_erasing_events_removes_every_copy_of_one_customer(paste):
     for handler in (succeed, give_up, snooze):
         subscribe("customers.moved", idempotent=True)(handler)
-    shop = paste("events", "erase")
+    shop = paste(PRIVACY, "erase", containing="def erase_events")
     for payload in (ANN, BOB, None):
         publish("customers.moved", payload)
     run_burst("@*")
@@ -333,7 +343,7 @@ def test_erasing_events_removes_every_copy_of_one_customer(paste):
 
 
 def test_erasing_events_covers_routed_entries(paste):
-    shop = paste("events", "erase")
+    shop = paste(PRIVACY, "erase", containing="def erase_events")
     a_stream("moves").append_many([ANN, BOB])
     a_group(give_up, stream="moves", route_to="mail")
     with a_worker("@*", streams=("*",)):
@@ -344,7 +354,7 @@ def test_erasing_events_covers_routed_entries(paste):
 
 @pytest.mark.parametrize("is_retry", [False, True])
 def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
-    shop = paste("streams", "erase")
+    shop = paste(PRIVACY, "erase", containing="def erase_entries")
     moves = a_stream("moves")
     moves.append_many([BOB] if is_retry else [BOB, ANN])
     has_begun, may_end = threading.Event(), threading.Event()
@@ -366,7 +376,7 @@ def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
 
 
 def test_groups_continue_and_replay_after_entries_are_erased(paste):
-    shop = paste("streams", "erase")
+    shop = paste(PRIVACY, "erase", containing="def erase_entries")
     moves = a_stream("moves")
     a_group(remember, stream="moves", group="seen")
     a_group(give_up, stream="moves", group="dead")

@@ -1,4 +1,4 @@
-"""The guide to model changes works with django-pgtrigger, in a project that consists of its examples."""
+"""The recipe for model changes works with django-pgtrigger, in a project that consists of its examples."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from textwrap import indent
 import pytest
 from django.db import connection
 
-from tests.support.pages import ROOT, blocks_of
+from tests.support.pages import ROOT, blocks_of, is_of_model_changes
 
 pytestmark = [
     pytest.mark.django_db,
@@ -56,7 +56,8 @@ def test_the_examples_pass_their_tests(tmp_path, migrates):
 
     database = {name: connection.settings_dict[name] for name in ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT")}
     database["TEST"] = {"NAME": f"test_model_changes_{os.getpid()}", "MIGRATE": migrates}
-    files = {block.mark.removeprefix("file: "): block.text for block in blocks_of("guides/model-changes.md")}
+    blocks = filter(is_of_model_changes, blocks_of("guides/recipes.md"))
+    files = {block.mark.removeprefix("file: "): block.text for block in blocks}
     addition = files.pop("migration")
     files |= {
         "settings.py": f"DATABASES = {{'default': {database!r}}}\nSECRET_KEY = 'test'\n"

@@ -10,7 +10,7 @@ from collections import defaultdict
 import pytest
 from django.db import connection
 
-from tests.support.pages import ROOT, blocks_of
+from tests.support.pages import ROOT, blocks_of, is_of_model_changes
 
 pytestmark = [pytest.mark.django_db, pytest.mark.needs_session("it creates a database")]
 
@@ -239,7 +239,8 @@ def test_the_recipes_pass_their_tests(tmp_path):
     files = defaultdict(str, {"blog/__init__.py": "", "blog/models.py": MODELS, "blog/tests.py": TESTS})
     files["blog/clients.py"] = "from unittest.mock import Mock\ngateway = Mock()"
     for block in blocks_of("guides/recipes.md"):
-        files[block.mark.removeprefix("file: ")] += block.text
+        if not is_of_model_changes(block):
+            files[block.mark.removeprefix("file: ")] += block.text
     files["settings.py"] += f"{SETTINGS}DATABASES = {{'default': {database!r}}}"
     (tmp_path / "blog").mkdir()
     for name, text in files.items():

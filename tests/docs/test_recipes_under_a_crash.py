@@ -22,7 +22,7 @@ import pytest
 
 from tests.compatibility.database import configured_server, connect, empty_database
 from tests.processes.support.harness import RunWorker
-from tests.support.pages import PAGES, ROOT, blocks_of
+from tests.support.pages import PAGES, ROOT, blocks_of, is_of_model_changes
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
@@ -54,6 +54,8 @@ def examples_by_module():
     for page in PAGES_WITH_FILES:
         for block in blocks_of(page):
             file = re.match(r"# (\w+)/(\w+)\.py\n", block.text)
+            if is_of_model_changes(block):
+                continue
             if file and "send_queued_mail" not in block.text:  # That schedule needs another app.
                 modules[f"{file[1]}.{file[2]}"] += block.text
     for page in PAGES:

@@ -87,7 +87,8 @@ def modules_of(page: str) -> dict[str, str]:
         modules[name] = "; ".join(header) + "\n" * block.line + block.text
         if "factory" in defined:
             modules[name] += FACTORY_BOY
-        defined_in |= dict.fromkeys(defined, name)
+        # A checker infers too narrow a type from one example of DATABASES for another to add OPTIONS to it.
+        defined_in |= dict.fromkeys(defined - {"DATABASES"}, name)
         # pyright does not pass on a name from a module that it cannot find, such as the reader's models.
         for node in tree.body:
             if isinstance(node, ast.ImportFrom) and not node.level:
@@ -101,7 +102,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("typed")
     modules = {"declared_tasks": TASKS}
     for page in PAGES:
-        if page.startswith(("guides/", "reference/", "tutorial.md")) and not is_generated(page):
+        if page.startswith(("guides/", "operations/", "reference/", "tutorial.md")) and not is_generated(page):
             modules |= modules_of(page)
     assert len(modules) > 100
     for name, text in modules.items():

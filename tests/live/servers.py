@@ -180,7 +180,7 @@ class Nginx(Server):
         self.web = web
 
     def start(self) -> None:
-        (locations,) = [block.text for block in blocks_of("reference/live-updates.md") if block.language == "nginx"]
+        (locations,) = [block.text for block in blocks_of("guides/live-updates.md") if block.language == "nginx"]
         assert GUIDE_UPSTREAM in locations
         upstream = f"127.0.0.1:{self.web.port}"
         config = NGINX_CONFIG.format(

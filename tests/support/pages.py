@@ -44,6 +44,11 @@ def blocks_of(page: str) -> Iterator[Block]:
         yield Block(page, line, found["language"], found["mark"] or "", found["text"])
 
 
+def is_of_model_changes(block: Block) -> bool:
+    """Return whether a block belongs to the recipe for model changes, which is tested in a project of its own."""
+    return block.mark == "migration" or block.mark.startswith("file: catalog/")
+
+
 def all_blocks(language: str) -> list[Block]:
     return [block for page in PAGES for block in blocks_of(page) if block.language == language]
 

@@ -10,8 +10,8 @@ from tests.processes.support.server import SETTINGS, own_server
 from tools.hosts.net import network
 from tools.hosts.partition import Found, Partition, Plan
 
-# What docs/operations/hosting.md recommends where workers and PostgreSQL are on different machines. The server runs outside
-# the namespaces, so it keeps the machine's own `tcp_retries2`.
+# What docs/operations/postgresql.md recommends where workers and PostgreSQL are on different machines. The server runs
+# outside the namespaces, so it keeps the machine's own `tcp_retries2`.
 RECOMMENDED_OPTIONS: Final[dict[str, Any]] = {
     "connect_timeout": 5,
     "keepalives_idle": 10,

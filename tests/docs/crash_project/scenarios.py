@@ -29,7 +29,7 @@ from django.core.files.base import ContentFile
 from django.db import connection, transaction
 from django.db.models import F
 from django.test import RequestFactory
-from guides import batches, fairness, order_and_rates, streams, tasks_page, workflows
+from guides import batches, order_and_rates, streams, tasks_page, workflows
 from guides import uniqueness_and_limits as limits
 from guides.models import GatewayPayout, Order, Payout, Post, Product, Seller, Total, Upload, Write
 from guides.probes import record, records
@@ -210,7 +210,7 @@ class Limits(Recipe):
         enqueue_each(limits.sync_order, [(number // 4 % 3, number) for number in numbers])
         enqueue_each(limits.check_payment, [(number,) for number in numbers])
         enqueue_each(limits.pay_seller, [(number // 2 % 6, number) for number in numbers])
-        enqueue_each(fairness.render, [(7, number) for number in numbers])
+        enqueue_each(order_and_rates.render, [(7, number) for number in numbers])
         enqueue_each(order_and_rates.push_change, [(number % 2, number) for number in numbers])
 
     def test_one_at_a_time_per_customer(self):
@@ -227,8 +227,8 @@ class Limits(Recipe):
         assert len({call["key"] for call in records("pay")}) == 36
 
     def test_a_tenants_share(self):
-        assert 1 < most_at_once(fairness.render.module_path) <= 8
-        assert len(succeeded(fairness.render.module_path)) == 36
+        assert 1 < most_at_once(order_and_rates.render.module_path) <= 8
+        assert len(succeeded(order_and_rates.render.module_path)) == 36
 
     def test_ordered_jobs(self):
         path = order_and_rates.push_change.module_path

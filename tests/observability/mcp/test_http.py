@@ -239,9 +239,9 @@ def test_an_oversized_request_is_refused(application: Any) -> None:
 
 def test_the_snippet_of_the_guide_serves(application: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     (block,) = [
-        block for block in blocks_of("guides/mcp.md") if block.language == "python" and "with_mcp" in block.text
+        block for block in blocks_of("guides/monitoring.md") if block.language == "python" and "with_mcp" in block.text
     ]
     module = ModuleType("docs_mcp_asgi")
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "tests.settings")
-    exec(compile(block.text, "docs/guides/mcp.md", "exec"), module.__dict__)
+    exec(compile(block.text, "docs/guides/monitoring.md", "exec"), module.__dict__)
     assert post(module.application, KNOWN).status_code == 200  # type: ignore[attr-defined]
