@@ -10,8 +10,6 @@ INTRO = """# Signals
 
 {intro}
 
-The internal fields of a delivery include `lease`, `server`, `start`, `started`, `superseded` and `thread`.
-
 Import the signals from `django_pgbus.signals`. The log lines go to the `django_pgbus` logger and never contain task
 arguments. pgbus also sends Django's `task_enqueued`, `task_started` and `task_finished`. `task_finished` is sent before the
 job's outcome is stored. Retrying a dead letter sends no `task_enqueued`, nor does a call merged into a waiting job."""
