@@ -47,6 +47,12 @@ CALLS = [
     *("event orders.interrupted {'order': 2} web", "event orders.ready {'order': 3} web"),
     *("entry 2", "entry 5", "entry 6", "entry 7", "entry 8"),
 ]
+EVENTS = [
+    ["orders.handled", "skipped"],
+    ["orders.handled", "succeeded"],
+    ["orders.interrupted", "succeeded"],
+    ["orders.ready", "succeeded"],
+]
 # What the dumps of 0.2.0 and later add.
 JOBS_0_2_0 = {
     "sleeping": job("SUCCESSFUL", [True, "no funds"]),
@@ -295,6 +301,35 @@ SCENARIOS_0_10_0 = {
     "event_rerun": ["mailer", "notices.ready"],
     "labels_to_rerun": 1,
 }
+# What the dumps of 0.11.0 and later add or change, together with the above.
+JOBS_0_11_0 = {
+    **JOBS_0_10_0,
+    "debounced again": job("SUCCESSFUL", 2),  # A call after the upgrade replaces the stored one.
+    "posting 1": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "posting 2": job("SUCCESSFUL"),
+    "draft 1": job("SUCCESSFUL", "draft 2"),  # The id of a merged call leads to the job that ran.
+    "draft 2": job("SUCCESSFUL", "draft 2"),
+}
+CALLS_0_11_0 = [
+    *(call for call in CALLS_0_10_0 if call != "debounced again 1"),
+    *("debounced again 2", "posting 1", "posting 2", "draft 2", "tracked parcels.delivered"),
+    *("count 1", "count 2", "booking a1", "booking a3"),
+]
+EVENTS_0_11_0 = [
+    *EVENTS_0_9_0,
+    ["parcels.delivered", "succeeded"],
+    *([f"parcels.{verb}", end] for verb in ("packed", "sent") for end in ("skipped", "succeeded")),
+    *(2 * [["stock.counted", "succeeded"]]),
+]
+SCENARIOS_0_11_0 = {
+    **SCENARIOS_0_10_0,
+    "empty_columns": ["first_call_at"],  # A debounced job has that time in its rule.
+    "held_bookings": [[1, True], [3, False]],
+    "parked_events": 1,
+    "posting_waits": True,
+    "merged_drafts": 1,
+    "lag_of_bookings": 0,
+}
 
 
 def drained(release):
@@ -313,13 +348,7 @@ def assert_outcomes(outcomes, *, jobs, calls, rows, events=(), claims=3):
     assert outcomes["unique_key_held"] == {"before": True, "after": False}
     assert outcomes["open_batches"] == 0
 
-    assert outcomes["event_outcomes"] == [
-        *events,
-        ["orders.handled", "skipped"],
-        ["orders.handled", "succeeded"],
-        ["orders.interrupted", "succeeded"],
-        ["orders.ready", "succeeded"],
-    ]
+    assert outcomes["event_outcomes"] == sorted([*EVENTS, *events])
     assert outcomes["completed_claims"] == claims
 
     assert outcomes["entries"] == [1, 2, 3, 4, 5, 6, 7, 8]
@@ -488,3 +517,26 @@ def test_data_written_by_0_10_is_migrated_and_drained(release):
     assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
     assert order("refund a1") < order("refund a3") < order("refund a4")
     assert outcomes["scenarios"] == SCENARIOS_0_10_0
+
+
+def test_data_written_by_0_11_0_is_migrated_and_drained():
+    outcomes = drained("0.11.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs=JOBS_0_11_0,
+        calls=CALLS_0_11_0,
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 155, "Compensation": 0},
+        events=EVENTS_0_11_0,
+        claims=15,
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("posting 1") < order("posting 2")
+    assert order("booking a1") < order("booking a3")
+    assert order("has the reservation") < order("behind the reservation")
+    assert order("atomic a1") < order("atomic a3")
+    assert order("plain a1") < order("plain a3")
+    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
+    assert order("refund a1") < order("refund a3") < order("refund a4")
+    assert outcomes["scenarios"] == SCENARIOS_0_11_0

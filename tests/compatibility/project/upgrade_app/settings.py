@@ -44,3 +44,5 @@ if release >= (0, 9):
     INSTALLED_APPS += ["app_0_9_0"]
 if release >= (0, 10):
     INSTALLED_APPS += ["app_0_10_0"]
+if release >= (0, 11):
+    INSTALLED_APPS += ["app_0_11_0"]
