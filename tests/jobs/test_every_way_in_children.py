@@ -70,7 +70,7 @@ class Job:
             run = pickle.load(message)
         assert (run.id, run.in_main_thread, run.in_transaction) == (self.id, True, self.task.transactional)
         held = (self.id in constrained.keys().values(), self.id in constrained.slots())
-        assert held == (bool(self.task.unique or self.task.debounce), bool(self.task.limit))
+        assert held == (ways.takes_a_key(self.task, operations.find(self.id)), bool(self.task.limit))
         return run.attempt
 
     def tell(self, order):

@@ -130,6 +130,11 @@ def make_ready(id):
     run_enqueued("nothing")  # Promotes parked jobs, as the commit hooks would.
 
 
+def takes_a_key(task, job):
+    """A batch's callback has no debounce rule, even if its task has one."""
+    return bool(task.unique or constraints.read(job.constraints).get(BoundDebounce))
+
+
 def start(id):
     """Claim a job and check that it holds the key and the slot that its task declares."""
     make_ready(id)
@@ -145,8 +150,8 @@ def start(id):
         )
     (delivery,) = picked.taken
     task = result_of(id).task
-    has_key = bool(task.unique or constraints.read(delivery.constraints).get(BoundDebounce))
-    assert (id in constrained.keys().values(), id in constrained.slots()) == (has_key, bool(task.limit))
+    held = (id in constrained.keys().values(), id in constrained.slots())
+    assert held == (takes_a_key(task, delivery), bool(task.limit))
     return delivery
 
 
