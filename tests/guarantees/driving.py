@@ -270,7 +270,7 @@ def refused_requeue(job):
     job.tell("succeed")
 
 
-def meet_successor(job, make_ready, *, is_replaced=False):
+def meet_successor(job, make_ready):
     """Park the job behind a running one, and then a newer job. Let both rivals succeed, and return the newer one."""
     holder = job.rival("holder")
     holder.wait_for_run()
@@ -278,15 +278,14 @@ def meet_successor(job, make_ready, *, is_replaced=False):
     job.wait_until_parked()
     successor = job.rival("successor")
     successor.wait_until_parked()
-    if is_replaced:
-        until(job.has_ended)
     successor.tell("succeed")
     holder.tell("succeed")
     return successor
 
 
 def replacement(job):
-    successor = meet_successor(job, job.create_yielding, is_replaced=True)
+    """The job is replaced when its successor is claimed or, if a row is locked just then, after the holder's run."""
+    successor = meet_successor(job, job.create_yielding)
     until(successor.has_ended)
     assert successor.stored().state == "succeeded"
     assert str(successor.id) in job.stored().note

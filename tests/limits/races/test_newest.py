@@ -1,6 +1,7 @@
 """The last call of a `debounce` or `keep_last` key runs last, whatever other callers and workers do at the same moment."""
 
 import pytest
+from django.db import connection
 
 from django_pgbus import cancel
 from django_pgbus.jobs import operations
@@ -153,6 +154,29 @@ def test_a_locked_job_is_awaited_briefly_and_never_overtaken(rows, is_patient, m
     else:
         assert complete(*picked.taken) == {first}
         assert values() == [2]
+
+
+@pytest.mark.parametrize("obstacle", [None, "lock", "heartbeat"])
+def test_a_job_that_waits_for_a_run_is_replaced_at_once_or_else_after_that_run(obstacle, monkeypatch):
+    holder = start(kept_releasing)
+    old = call(kept_releasing)
+    claim_and_pick_up()
+    new = call(kept_releasing)
+    claimed = claim()
+    with sessions() as other:
+        other.open()
+        if obstacle == "lock":
+            other.sql(f"SELECT FROM pgbus_blocked_executions WHERE id = {old} FOR UPDATE")
+        elif obstacle == "heartbeat":
+            renew = f"UPDATE pgbus_messages SET leased_until = leased_until + interval '1 second' WHERE id = {new}"
+            before(monkeypatch, replacing, "_lock", lambda: connection.cursor().execute(renew))
+        pick_up(claimed)
+        other.roll_back()
+    assert (state(old), state(new)) == ("parked" if obstacle else "discarded", "parked")
+
+    complete(holder)
+    (running,) = claim_and_pick_up().taken
+    assert (running.id, running.attempts, replaced_ids()) == (new, 1, [old])
 
 
 @both_rules
