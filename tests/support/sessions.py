@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -112,7 +113,8 @@ class Session:
         if self.spares:
             self.do(self.spares.connect)
         self._atomic: Any = None
-        self.name = f"{os.getpid()}/{id(self)}"
+        # The name must be new. PgBouncer learns it only if it differs from the one that was left on the backend.
+        self.name = uuid.uuid4().hex
         if POOLED:
             self.sql("SELECT set_config('application_name', %s, false)", self.name)
         self._pid = self.do(_backend_pid)

@@ -21,9 +21,10 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT, close, own_connection, prepare_statements
 from tests import jobs
+from tests.support.guards import waits
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
 from tests.support.running import a_worker
-from tests.support.sessions import execute
+from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 from tools.pooler.plugin import LISTEN
 
@@ -185,3 +186,16 @@ def test_a_worker_that_is_deaf_polls():
         result = jobs.note.enqueue("through")
         until(lambda: result.is_finished or result.refresh())
         assert result.return_value == "through"
+
+
+def test_a_blocked_session_is_found_although_it_has_the_address_of_an_earlier_one(monkeypatch):
+    monkeypatch.setattr("tests.support.sessions.id", lambda _: 1, raising=False)  # Python reuses addresses.
+    with sessions() as earlier:
+        for _ in range(servers()):  # The backends take turns, so each one gets the session's name.
+            earlier.sql("SELECT 1")
+    with sessions() as later, a_client(application_name="holder") as holder:
+        for _ in range(servers()):
+            holder.execute("SELECT 1")
+        holder.execute("BEGIN")
+        holder.execute("SELECT pg_advisory_xact_lock(4711)")
+        assert waits(later, later.begin(execute, "SELECT pg_advisory_xact_lock(4711)"))
