@@ -11,6 +11,8 @@ pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
 
 # The web process comes first, and the old worker restarts after `migrate` and after the new worker has started.
 ADVERSE_SEED = 38
+# The web process enqueues jobs of a new ordered task, and the rollback comes before any new worker has started.
+HALTING_SEED = 58
 
 
 def violations(plan, folder, **options):
@@ -26,6 +28,14 @@ def violations(plan, folder, **options):
 def test_a_deploy_in_an_adverse_order_loses_doubles_and_unlimits_nothing(tmp_path):
     plan = draw(ADVERSE_SEED)
     assert plan.steps == ("web_new", "start_new", "migrate_new", "restart_old", "stop_old")
+    assert violations(plan, tmp_path) == {}
+
+
+@pytest.mark.release
+def test_ordered_jobs_whose_task_was_rolled_back_all_end_once_their_key_is_repaired(tmp_path):
+    plan = draw(HALTING_SEED)
+    assert (plan.final, "web_new" in plan.steps, "start_new" in plan.steps) == (OLD, True, False)
+    assert "ordered_add_task" in {subject.name for subject in plan.subjects}
     assert violations(plan, tmp_path) == {}
 
 

@@ -35,6 +35,9 @@ LEFT: Final = """
           UNION ALL SELECT id, task, enqueued_at, 'parked' FROM pgbus_blocked_executions) AS job
     WHERE task NOT LIKE '%.schedule%' OR enqueued_at < now() - interval '1 hour'
 """
+HALTING: Final = """
+    SELECT task, id::text FROM pgbus_dead_letters WHERE id IN (SELECT message_id FROM pgbus_semaphore_slots WHERE ordered)
+"""
 SKIP_SHORT_DELAYS: Final = """
     UPDATE pgbus_delayed SET due_at = now()
     WHERE id IN (SELECT id FROM pgbus_delayed
@@ -67,6 +70,7 @@ class Database:
         records.sent = [Sent(*row) for row in self.rows("SELECT * FROM deploy_sent ORDER BY number")]
         records.left = [line for (line,) in self.rows(LEFT)]
         records.dead = self.rows("SELECT task, coalesce(event_id::text, id::text) FROM pgbus_dead_letters")
+        records.dead += records.cancelled
         effects = self.rows("SELECT subject, number, count(*) FROM deploy_effects GROUP BY 1, 2")
         records.effects = {(subject, number): count for subject, number, count in effects}
         records.stored = set(self.rows(STORED))

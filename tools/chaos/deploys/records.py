@@ -60,6 +60,7 @@ class Records:
     runs: list[Run] = field(default_factory=list)
     effects: dict[tuple[str, int], int] = field(default_factory=dict)  # committed writes, by subject and number
     dead: list[tuple[str, str]] = field(default_factory=list)  # the task and the job's or event's id
+    cancelled: list[tuple[str, str]] = field(default_factory=list)  # those of `dead` that had halted a key
     left: list[str] = field(default_factory=list)  # the jobs that have not ended
     stored: set[tuple[object, ...]] = field(default_factory=set)  # the declarations in the database
 

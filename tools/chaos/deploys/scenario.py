@@ -2,8 +2,8 @@
 Carry out one deploy under traffic, let it settle, and check the records.
 
 A web process sends jobs, events and entries during and after each step. The service behind the breakers is down from the
-start until `recover`. After that step, delays of up to ten minutes are skipped. Longer times pass by moving the stored
-timestamps.
+start until `recover`. After that step, delays of up to ten minutes are skipped, and halted keys are repaired. Longer
+times pass by moving the stored timestamps.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any, Final
 from tools.chaos.deploys import source
 from tools.chaos.deploys.changes import CONTROL, NEW, OLD
 from tools.chaos.deploys.checks import Checker
-from tools.chaos.deploys.database import CREATE, SKIP_SHORT_DELAYS, Database
+from tools.chaos.deploys.database import CREATE, HALTING, SKIP_SHORT_DELAYS, Database
 from tools.chaos.deploys.plan import Plan
 from tools.chaos.deploys.processes import Host, Web, Worker
 from tools.chaos.deploys.records import Records, Run, Step
@@ -118,9 +118,17 @@ class Deploy:
                 seen, moved = progress, time.monotonic()
             if not (self.folder / "outage").exists() and time.monotonic() > skipped + 1:
                 self.database.rows(SKIP_SHORT_DELAYS)
+                self._repair_halted_keys()
                 skipped = time.monotonic()
             time.sleep(0.1)
         return found
+
+    def _repair_halted_keys(self) -> None:
+        """Cancel the dead letters that halt ordered keys, as an operator must. The checks still count them as dead."""
+        for task, job_id in self.database.rows(HALTING):
+            self.web.ask("cancel", job_id)
+            self.web.wait()
+            self.records.cancelled.append((task, job_id))
 
     def _set_paused_keys(self, release: str, to: int | None) -> None:
         for subject in self.plan.subjects:

@@ -8,6 +8,7 @@ from importlib import import_module
 from pathlib import Path
 
 import django
+from django.core.management import call_command
 from django.db import InterfaceError, OperationalError, connection, transaction
 from recording import RELEASE, execute
 
@@ -59,11 +60,15 @@ def set_limit(key, to):
     django_pgbus.set_concurrency_limit(key, to)
 
 
+def cancel(job_id):
+    call_command("pgbus", "cancel", job_id, stdout=sys.stderr)
+
+
 if __name__ == "__main__":
     django.setup()
     import_module("shop.tasks")
     for line in sys.stdin:
         name, *arguments = json.loads(line)
-        {"send": send, "set_limit": set_limit}[name](*arguments)
+        {"send": send, "set_limit": set_limit, "cancel": cancel}[name](*arguments)
         connection.close()
         print(flush=True)
