@@ -26,11 +26,11 @@ RETRIED = [
 SECOND_RUN = run(7, 8, delivery=2, pid=SIBLING, worker=ONE)
 
 
-def retried(first_runs, killed, jobs=(1,), moves=RETRIED):
+def retried(first_runs, killed, jobs=(1,), moves=RETRIED, kind="plain"):
     return records(
         children={CHILD: WORKER, SIBLING: WORKER},
         faults=[fault("kill_pool_child", 3.5, 3.6, pid) for pid in killed],
-        sent={id: Sent("plain") for id in jobs},
+        sent={id: Sent(kind) for id in jobs},
         moves={id: [move._replace(id=id) for move in moves] for id in jobs},
         runs=[one._replace(id=id) for id in jobs for one in (*first_runs, SECOND_RUN)],
         endings={id: [Ending("archive", "succeeded", 2, 2, "t")] for id in jobs},
@@ -73,3 +73,9 @@ def test_a_process_that_outlives_its_worker_process_is_reported(monkeypatch):
         assert len(found.left_at_the_end()) == 1
     finally:
         signal_if_there(template, 9)
+
+
+def test_a_rate_limited_job_may_lose_its_child_before_it_records_its_run():
+    assert "rate-attempts" not in red(retried([], [CHILD], kind="rate_even"))
+    assert "rate-attempts" in red(retried([], [], kind="rate_even"))
+    assert "rate-attempts" in red(retried([], [CHILD], jobs=(1, 2), kind="rate_even"))

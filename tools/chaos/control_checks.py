@@ -144,9 +144,10 @@ def over_the_rate(records: Records) -> Iterator[str]:
 
 
 def rate_attempts(records: Records) -> Iterator[str]:
-    """Yield each claim of a rate-limited job that cost an attempt without a run, unless its process was lost."""
+    """Yield each claim of a rate-limited job that cost an attempt without a run, unless its process or child was lost."""
     causes = Causes(records.faults, records.runs)
-    ran = {(run.id, run.delivery) for run in records.runs}
+    # A child can be killed after its job has started, but before the job has recorded its run.
+    ran = {(run.id, run.delivery) for run in records.runs} | victims(records)
     pids = records.worker_pids()
     for id, sent in records.sent.items():
         if sent.kind not in RATES:
