@@ -32,6 +32,7 @@ from tests.releases.deployed import deployed  # noqa: F401
 from tests.schedules.support import empty_registry  # noqa: F401
 from tests.support import constrained, stored
 from tests.support.factories import ElectionFactory, IdleWorkerFactory
+from tests.support.failing_writes import failing, recover
 from tests.support.pages import blocks_of, text_of
 from tests.support.queueing import COMMITTED, claim_one
 from tests.support.ranges import a_group, a_stream, empty_registries
@@ -39,7 +40,6 @@ from tests.support.running import a_worker, run_burst
 from tests.support.scenes import let_pass
 from tests.support.terminal import Keyboard, document, pgbus
 from tests.support.waiting import until
-from tests.worker.test_busy_database import failing, recover
 
 pytestmark = COMMITTED
 
