@@ -35,6 +35,11 @@ class Keys:
         """Return how Celery connects to it."""
         return f"redis+socket://{self.socket}"
 
+    def process_id(self) -> int:
+        """Return the server's process id."""
+        with _connected(self.socket) as ask:
+            return int(ask("INFO server").partition("process_id:")[2].split()[0])
+
 
 class Redis:
     """The server, which starts when it is first asked for."""

@@ -110,7 +110,7 @@ class Installation:
         if self.queue.kind == "celery" and not broker:
             keys = enter(enter(contextlib.closing(Redis())).fresh())
             broker = f"redis://{HOST}:{self._relay_to(keys.socket)}" if self.latency else keys.url
-            self.servers.append(int(keys.told("process_id")))
+            self.servers.append(keys.process_id())
         self._settings = {
             "apps": self.queue.apps,
             "backend": self.queue.backend,
