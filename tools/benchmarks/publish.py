@@ -1,10 +1,9 @@
 """
 Copy results into the manual's record, and draw the manual's chart from that record.
 
-    python -m tools.benchmarks.publish [FILE [REPETITION]]
+    python -m tools.benchmarks.publish [FILE]
 
-FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. REPETITION is a second such
-file, whose benchmarks are stored as "NAME (repeated)". The chart needs matplotlib.
+FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. The chart needs matplotlib.
 """
 
 from __future__ import annotations
@@ -91,12 +90,10 @@ def read_results(file: Path | None) -> dict[str, Any]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("file", nargs="?", type=Path)
-    parser.add_argument("repetition", nargs="?", type=Path)
     arguments = parser.parse_args()
     record = FOLDER / "record.json"
     benchmarks = json.loads(record.read_text(encoding="utf-8"))["benchmarks"]
     benchmarks |= read_results(arguments.file)
-    benchmarks |= {f"{name} (repeated)": part for name, part in read_results(arguments.repetition).items()}
     draw(benchmarks, FOLDER / "drain.svg")
     record.write_text(as_text(benchmarks), encoding="utf-8")
 
