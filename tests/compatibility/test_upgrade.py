@@ -332,6 +332,25 @@ SCENARIOS_0_11_0 = {
 }
 
 
+# Calls that must keep their order, in each dump that holds them
+SEQUENCES = [
+    ["slot holder", "parked 1", "parked 2"],
+    ["ordered 1", "ordered 2", "ordered 3"],
+    ["got the slot", "lost its slot"],
+    ["has the reservation", "behind the reservation"],
+    ["atomic a1", "atomic a3"],
+    ["plain a1", "plain a3"],
+    ["payout b2, attempt 7", "payout b3, attempt 1"],
+    ["refund a1", "refund a3", "refund a4"],
+    ["posting 1", "posting 2"],
+    ["booking a1", "booking a3"],
+]
+
+
+def test_the_newest_dump_holds_every_sequence():
+    assert {call for sequence in SEQUENCES for call in sequence} <= {*CALLS, *CALLS_0_11_0}
+
+
 def drained(release):
     with released_database(configured_server(), release) as database:
         return run_program("drain", database, release, lease=longest_usable_lease(database))
@@ -343,8 +362,9 @@ def assert_outcomes(outcomes, *, jobs, calls, rows, events=(), claims=3):
 
     # Everything unfinished ran exactly once, and nothing that had finished ran again.
     assert sorted(outcomes["calls"]) == sorted(CALLS + calls)
-    order = outcomes["calls"].index
-    assert order("slot holder") < order("parked 1") < order("parked 2")
+    for sequence in SEQUENCES:
+        calls_made = [call for call in outcomes["calls"] if call in sequence]
+        assert calls_made in ([], sequence)
     assert outcomes["unique_key_held"] == {"before": True, "after": False}
     assert outcomes["open_batches"] == 0
 
@@ -385,8 +405,6 @@ def test_data_written_by_0_3_0_is_migrated_and_drained():
         rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 70, "Compensation": 0},
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("ordered 1") < order("ordered 2") < order("ordered 3")
     assert outcomes["scenarios"] == SCENARIOS_0_3_0
 
 
@@ -401,9 +419,6 @@ def test_data_written_by_0_4_0_is_migrated_and_drained():
         events=EVENTS_0_4_0,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("ordered 1") < order("ordered 2") < order("ordered 3")
-    assert order("got the slot") < order("lost its slot")
     assert outcomes["scenarios"] == SCENARIOS_0_4_0
 
 
@@ -449,10 +464,6 @@ def test_data_written_by_0_7_0_is_migrated_and_drained():
         claims=8,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("has the reservation") < order("behind the reservation")
-    assert order("atomic a1") < order("atomic a3")
-    assert order("plain a1") < order("plain a3")
     assert outcomes["scenarios"] == SCENARIOS_0_7_0
 
 
@@ -468,11 +479,6 @@ def test_data_written_by_0_8_0_is_migrated_and_drained():
         claims=8,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("has the reservation") < order("behind the reservation")
-    assert order("atomic a1") < order("atomic a3")
-    assert order("plain a1") < order("plain a3")
-    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
     assert outcomes["scenarios"] == SCENARIOS_0_8_0
 
 
@@ -488,12 +494,6 @@ def test_data_written_by_0_9_0_is_migrated_and_drained():
         claims=12,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("has the reservation") < order("behind the reservation")
-    assert order("atomic a1") < order("atomic a3")
-    assert order("plain a1") < order("plain a3")
-    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
-    assert order("refund a1") < order("refund a3") < order("refund a4")
     assert outcomes["scenarios"] == SCENARIOS_0_9_0
 
 
@@ -510,12 +510,6 @@ def test_data_written_by_0_10_is_migrated_and_drained(release):
         claims=12,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("has the reservation") < order("behind the reservation")
-    assert order("atomic a1") < order("atomic a3")
-    assert order("plain a1") < order("plain a3")
-    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
-    assert order("refund a1") < order("refund a3") < order("refund a4")
     assert outcomes["scenarios"] == SCENARIOS_0_10_0
 
 
@@ -531,12 +525,4 @@ def test_data_written_by_0_11_0_is_migrated_and_drained():
         claims=15,
     )
     assert outcomes["exit_code"] == 1
-    order = outcomes["calls"].index
-    assert order("posting 1") < order("posting 2")
-    assert order("booking a1") < order("booking a3")
-    assert order("has the reservation") < order("behind the reservation")
-    assert order("atomic a1") < order("atomic a3")
-    assert order("plain a1") < order("plain a3")
-    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
-    assert order("refund a1") < order("refund a3") < order("refund a4")
     assert outcomes["scenarios"] == SCENARIOS_0_11_0
