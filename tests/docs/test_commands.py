@@ -33,7 +33,7 @@ from tests.schedules.support import empty_registry  # noqa: F401
 from tests.support import constrained, stored
 from tests.support.factories import ElectionFactory, IdleWorkerFactory
 from tests.support.failing_writes import failing, recover
-from tests.support.pages import blocks_of, text_of
+from tests.support.pages import FENCED_BLOCK, blocks_of, text_of
 from tests.support.queueing import COMMITTED, claim_one
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.running import a_worker, run_burst
@@ -99,7 +99,6 @@ def sync_account(token): ...
 
 # --- Finding and running the commands -----------------------------------------------------------------
 
-FENCED_BLOCK = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
 CODE_SPAN = re.compile(r"`([^`]+)`")
 # The arguments end where the shell takes over, as in `pgbus status > /dev/null` or `pgbus cancel 7  # discards`.
 COMMAND = re.compile(r"(?:^|^\$ |manage\.py |django-admin )pgbus ([a-z].*?)(?: +[#>|&].*)?$")

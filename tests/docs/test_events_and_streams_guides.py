@@ -49,15 +49,11 @@ seen = []
 
 @pytest.fixture
 def paste(monkeypatch):
-    """
-    Return a function that loads one example into an app with mock clients and the given models.
-
-    If several examples on a page have the same mark, `containing` selects one by its code.
-    """
+    """Return a function that loads one example into an app with mock clients and the given models."""
     created = {}
     Subscription.objects.all().delete()  # those of the example project
 
-    def load(page, need, containing="", **fields_by_model):
+    def load(page, need, **fields_by_model):
         for name, fields in fields_by_model.items():
             meta = type("Meta", (), {"app_label": APP, "apps": Apps()})
             created[name] = type(name, (models.Model,), {"__module__": APP, "Meta": meta, **fields})
@@ -69,7 +65,7 @@ def paste(monkeypatch):
         monkeypatch.setitem(sys.modules, f"{APP}.clients", mock.Mock(spec=["crm", "accounting"]))
         monkeypatch.setitem(sys.modules, f"{APP}.models", SimpleNamespace(**created))
         monkeypatch.setitem(sys.modules, module.__name__, module)
-        (block,) = (block for block in blocks_of(page) if block.mark == f"need: {need}" and containing in block.text)
+        (block,) = (block for block in blocks_of(page) if block.mark == f"need: {need}")
         exec(compile("\n" * block.line + block.text, f"docs/{block.page}", "exec"), vars(module))
         subscriptions.declare()
         return module
@@ -327,7 +323,7 @@ def snooze(message):
 def test_erasing_events_removes_every_copy_of_one_customer(paste):
     for handler in (succeed, give_up, snooze):
         subscribe("customers.moved", idempotent=True)(handler)
-    shop = paste(PRIVACY, "erase", containing="def erase_events")
+    shop = paste(PRIVACY, "erase_events")
     for payload in (ANN, BOB, None):
         publish("customers.moved", payload)
     run_burst("@*")
@@ -343,7 +339,7 @@ def test_erasing_events_removes_every_copy_of_one_customer(paste):
 
 
 def test_erasing_events_covers_routed_entries(paste):
-    shop = paste(PRIVACY, "erase", containing="def erase_events")
+    shop = paste(PRIVACY, "erase_events")
     a_stream("moves").append_many([ANN, BOB])
     a_group(give_up, stream="moves", route_to="mail")
     with a_worker("@*", streams=("*",)):
@@ -354,7 +350,7 @@ def test_erasing_events_covers_routed_entries(paste):
 
 @pytest.mark.parametrize("is_retry", [False, True])
 def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
-    shop = paste(PRIVACY, "erase", containing="def erase_entries")
+    shop = paste(PRIVACY, "erase_entries")
     moves = a_stream("moves")
     moves.append_many([BOB] if is_retry else [BOB, ANN])
     has_begun, may_end = threading.Event(), threading.Event()
@@ -376,7 +372,7 @@ def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
 
 
 def test_groups_continue_and_replay_after_entries_are_erased(paste):
-    shop = paste(PRIVACY, "erase", containing="def erase_entries")
+    shop = paste(PRIVACY, "erase_entries")
     moves = a_stream("moves")
     a_group(remember, stream="moves", group="seen")
     a_group(give_up, stream="moves", group="dead")

@@ -7,6 +7,7 @@ import re
 import pytest
 from django.db import connection
 
+from django_pgbus.observability.mcp.tools import TOOLS
 from tests.support.pages import generator, text_of
 from tests.support.stream_rows import a_stream
 
@@ -15,6 +16,23 @@ def test_generated_pages_are_current() -> None:
     generate = generator()
     stale = [name for name in generate.PAGES if text_of(name) != generate.page(name)]
     assert not stale, "run `python3 dev.py run docs/generate.py`"
+
+
+def fields_in(schema):
+    """Yield the name of each field of a JSON schema, at any depth."""
+    if isinstance(schema, dict):
+        yield from schema.get("properties", ())
+        yield from fields_in(list(schema.values()))
+    elif isinstance(schema, list):
+        for part in schema:
+            yield from fields_in(part)
+
+
+def test_the_nested_fields_that_the_mcp_page_lists_by_hand_exist() -> None:
+    listing = text_of("reference/mcp.md").partition("Their fields include:")[2]
+    listed = set(re.findall(r"`(\w+)`", listing))
+    assert listed
+    assert listed <= set(fields_in([tool.output_schema for tool in TOOLS.values()]))
 
 
 @pytest.mark.django_db

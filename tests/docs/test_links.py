@@ -9,16 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.pages import DOCS, PAGES, ROOT
+from tests.support.pages import DOCS, FENCED_BLOCK, PAGES, ROOT
 
 LINK = re.compile(r"\]\((?!https?:|mailto:)(?=[^)])([^)\s#]*)(?:#([^)\s]*))?[^)]*\)")
-CODE_BLOCK = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
 FIGURE = re.compile(r"\d+\.\d+")
 OUTSIDE_DOCS = ("*.md", "django_pgbus/*.md", "example_project/*.md", "tools/**/*.md")
 
 
 def prose_of(file: Path) -> str:
-    return CODE_BLOCK.sub("", file.read_text("utf-8"))
+    return FENCED_BLOCK.sub("", file.read_text("utf-8"))
 
 
 def slug(heading: str) -> str:
