@@ -110,11 +110,11 @@ class Checker:
         """
         Return whether the work may be stored under a new name whose release has migrated and is still awaited.
 
-        A rollback without `migrate` looks like a slow deploy if no new worker has started since `migrate`. Such work may
-        then wait for the day to pass.
+        If no new worker has started since `migrate`, a rollback looks like a slow deploy. Even its own `migrate` could be
+        that of a restarting container. Such work may then wait until hours have passed.
         """
         migrated, new = self.records.step("migrate_new").ended, self.subjects[sent.subject].new
-        if self.plan.final == NEW or "migrate_old" in self.plan.steps or migrated == math.inf:
+        if self.plan.final == NEW or migrated == math.inf:
             return False
         has_started = any(shift.release == NEW and shift.began > migrated for shift in self.records.shifts)
         return bool(new and (new.renamed or new.named)) and not has_started
