@@ -19,6 +19,7 @@ from django.db.models import F
 from django.test import Client
 
 from django_pgbus.models import StreamLog
+from django_pgbus.workflows.gathering import BATCH_DESCRIPTION
 from tests.admin.hostile import CONTROLS, EVIL
 from tests.support.factories import SuperuserFactory
 from tests.support.markup import ESCAPED, harmless
@@ -145,6 +146,10 @@ def plant() -> list[str]:
                     f"UPDATE {table} SET {column} = left(%s || {column}, %s) WHERE {column} IS NOT NULL {which}",
                     [EVIL, longest or 10_000],
                 )
+        # The batches of workflows have a list of their own, and only the start of the description tells them apart.
+        cursor.execute(
+            "UPDATE pgbus_batches SET description = %s || description WHERE id %% 4 = 0", [BATCH_DESCRIPTION]
+        )
     return [f"{table}.{column}" for table, column, *_ in columns]
 
 

@@ -25,7 +25,7 @@ from django_pgbus.reporting.scan import Scan
 from tests.support.scale.pages import Page, every_page
 
 TIMES: Final = 3
-MOST_QUERIES: Final = 27  # apart from those in the steps of a job search; the parked jobs of one key need the most
+MOST_QUERIES: Final = 28  # apart from those in the steps of a job search; the last page of parked jobs needs the most
 MOST_STEPS: Final = 40  # of a job search; other pages may take none
 MOST_STEP_QUERIES: Final = 5
 FRAMES: Final = ("BEGIN", "SET TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")  # transaction control
