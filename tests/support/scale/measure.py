@@ -21,6 +21,7 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
+from django_pgbus.releases import known
 from django_pgbus.reporting.scan import Scan
 from tests.support.scale.pages import Page, every_page
 
@@ -100,6 +101,7 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
     slowest = (0.0, "")
     for _ in range(times):
         ContentType.objects.clear_cache()
+        known.view(fresh=True)  # Otherwise a page reads the releases if their cache has expired.
         connection.queries_log.clear()
         with CaptureQueriesContext(connection) as queries, _search_steps() as steps:
             began = time.perf_counter()
