@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+from unittest import mock
 
 import pytest
 from asgiref.sync import SyncToAsync
@@ -21,6 +22,20 @@ from tests.support.waiting import TIMEOUT_SECONDS, until
 DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}
 
 
+@contextlib.contextmanager
+def own_connection_without_pool():
+    """Django keeps one pool per alias, so job threads would get the suite's pool instead of the one that they configure."""
+    options = connection.settings_dict["OPTIONS"]
+    if not options.get("pool"):
+        yield
+        return
+    connection.close()
+    connection.close_pool()
+    with mock.patch.dict(options, pool=False):
+        yield
+        connection.close()
+
+
 @pytest.fixture(autouse=True)
 def configure(monkeypatch):
     """Return a function that changes the database settings of the job threads."""
@@ -34,10 +49,11 @@ def configure(monkeypatch):
 
     SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
     change(**DEFAULTS, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
-    yield change
-    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
-    if pool := DatabaseWrapper._connection_pools.pop("default", None):
-        pool.close()
+    with own_connection_without_pool():
+        yield change
+        SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
+        if pool := DatabaseWrapper._connection_pools.pop("default", None):
+            pool.close()
 
 
 ROLE = f"pgbus_limited_{os.getpid()}"
