@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import csv
+import io
 import itertools
 import re
 from collections.abc import Iterator, Sequence
@@ -26,25 +27,26 @@ class UnreadableFileError(ValueError):
 def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yield (first line's number, {column: text}) for each row that is not empty. Other columns are left out."""
     # A byte that is not UTF-8 makes its own cell invalid, and does no harm in a column that is left out.
-    with path.open(encoding="utf-8-sig", errors="replace", newline="") as file:
-        delimiter, header, header_line = _find_header(file, columns)
-        reader = csv.reader(file, delimiter=delimiter, skipinitialspace=True, strict=True)
-        line = header_line + 1
-        try:
-            for cells in reader:
-                values = [text.strip() for text in cells]
-                row: dict[str, Any] = {
-                    name: text for name, text in zip(header, values, strict=False) if name in columns
-                }
-                if any(values[len(header) :]):
-                    row[EXTRA] = values[len(header) :]
-                if any(values):
-                    yield line, row
-                line = header_line + reader.line_num + 1
-        except csv.Error as error:
-            raise UnreadableFileError(
-                f"The row in line {line} is not valid CSV: {error}. Check its quotation marks."
-            ) from None
+    content = path.read_bytes().decode("utf-8-sig", errors="replace")
+    file = io.StringIO(content, newline="")  # A real file would stay open if the caller stops early.
+    delimiter, header, header_line = _find_header(file, columns)
+    reader = csv.reader(file, delimiter=delimiter, skipinitialspace=True, strict=True)
+    line = header_line + 1
+    try:
+        for cells in reader:
+            values = [text.strip() for text in cells]
+            row: dict[str, Any] = {
+                name: text for name, text in zip(header, values, strict=False) if name in columns
+            }
+            if any(values[len(header) :]):
+                row[EXTRA] = values[len(header) :]
+            if any(values):
+                yield line, row
+            line = header_line + reader.line_num + 1
+    except csv.Error as error:
+        raise UnreadableFileError(
+            f"The row in line {line} is not valid CSV: {error}. Check its quotation marks."
+        ) from None
 
 
 def _find_header(file: TextIO, columns: Sequence[str]) -> tuple[str, list[str], int]:

@@ -1,5 +1,6 @@
 """Order files as spreadsheets and people write them."""
 
+import os
 from datetime import date
 from decimal import Decimal
 
@@ -93,3 +94,12 @@ def test_uncertain_values_are_not_guessed(read, line):
 def test_a_missing_or_repeated_column_is_named(read, header):
     with pytest.raises(spreadsheet.UnreadableFileError, match="amount"):
         read(header)
+
+
+def test_a_half_read_file_is_not_left_open(tmp_path):
+    path = tmp_path / "orders.csv"
+    path.write_text(HEADER + "17,3,2024-06-17,2,5\n" * 2)
+    open_before = len(os.listdir("/dev/fd"))
+    reading = rows.read(path)
+    next(reading)
+    assert len(os.listdir("/dev/fd")) <= open_before
