@@ -35,9 +35,7 @@ def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[s
     try:
         for cells in reader:
             values = [text.strip() for text in cells]
-            row: dict[str, Any] = {
-                name: text for name, text in zip(header, values, strict=False) if name in columns
-            }
+            row: dict[str, Any] = {name: text for name, text in zip(header, values, strict=False) if name in columns}
             if any(values[len(header) :]):
                 row[EXTRA] = values[len(header) :]
             if any(values):
