@@ -6,7 +6,6 @@ import re
 from typing import Any
 
 import pytest
-from django.contrib.contenttypes.models import ContentType
 from django.db import connection, transaction
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
@@ -14,7 +13,6 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import limits
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
-from django_pgbus.releases import known
 from django_pgbus.uniqueness.models import UniquenessKey
 from tests.admin.seeding import seed
 from tests.support.factories import WorkerFactory
@@ -91,8 +89,7 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
     for address in pages():
         if JOB_LIST.search(address) and not job_lists:
             continue
-        ContentType.objects.clear_cache()
-        known.view(fresh=True)  # Otherwise a page reads the releases if their cache has expired.
+        measure.reset_caches()
         with CaptureQueriesContext(connection) as queries:
             assert client.get(address, follow=True).status_code == 200, address
         sent = [query["sql"] for query in queries.captured_queries]

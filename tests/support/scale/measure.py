@@ -80,6 +80,12 @@ def superuser() -> Client:
     return client
 
 
+def reset_caches() -> None:
+    """Keep the number of a page's queries from depending on earlier requests, or on the time since them."""
+    ContentType.objects.clear_cache()
+    known.view(fresh=True)
+
+
 def visit_all(times: int = TIMES, only: str = "") -> Iterator[Visit]:
     """Yield a visit of every page whose name matches the regular expression `only`."""
     client, log = superuser(), logging.getLogger("django.request")
@@ -100,8 +106,7 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
     worked = _cpu()
     slowest = (0.0, "")
     for _ in range(times):
-        ContentType.objects.clear_cache()
-        known.view(fresh=True)  # Otherwise a page reads the releases if their cache has expired.
+        reset_caches()
         connection.queries_log.clear()
         with CaptureQueriesContext(connection) as queries, _search_steps() as steps:
             began = time.perf_counter()
