@@ -5,6 +5,7 @@ Set up a development environment and run a command in it. Needs only Python 3.11
     python3 dev.py demo   [arguments of the example's `manage.py demo`]
     python3 dev.py test   [--all] [arguments of pytest]
     python3 dev.py coverage
+    python3 dev.py check
     python3 dev.py lint
     python3 dev.py docs   [arguments of sphinx-build]
     python3 dev.py bench  [arguments of tools/benchmarks/run.py]
@@ -57,6 +58,19 @@ IN_ONE_PROCESS = "not (processes or mutation)"
 MEASURED = "not (release or mutation)"  # A mutation runs changed code under the name of the real file.
 GIL_CHECK = "import sys, psycopg, django_pgbus; sys.exit('Expected the GIL to be off.' if sys._is_gil_enabled() else 0)"
 LINT_IMPORTS = "from importlinter.cli import lint_imports_command; lint_imports_command()"
+FAST_LINTERS = (
+    ["python", "-m", "ruff", "check", "."],
+    ["python", "-m", "ruff", "format", "--check", "."],
+    ["python", "-m", "codespell_lib"],
+    ["python", "-c", LINT_IMPORTS],
+)
+CHECKED_TESTS = (
+    "tests/architecture",
+    "tests/compatibility/test_surface.py",
+    "tests/docs/test_generated.py",
+    "tests/docs/test_links.py",
+    "tests/test_translations.py",
+)
 ROOT_POSTGRES_PREFIX = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
 MAX_TEST_PROCESSES = 6  # Each test process runs a separate PostgreSQL server.
@@ -89,18 +103,13 @@ COMMANDS = {
         ],
         {},
     ),
-    "lint": (
+    "check": (
         "pool,orjson",
         "lint",
-        [
-            ["python", "-m", "ruff", "check", "."],
-            ["python", "-m", "ruff", "format", "--check", "."],
-            ["python", "-m", "codespell_lib"],
-            ["python", "-c", LINT_IMPORTS],
-            ["python", "-m", "mypy"],
-        ],
-        {"PGBUS_EMBEDDED": "0"},
+        [*FAST_LINTERS, ["python", "-m", "pytest", "-q", "-n", "2", "-m", "not django_db", *CHECKED_TESTS]],
+        {},
     ),
+    "lint": ("pool,orjson", "lint", [*FAST_LINTERS, ["python", "-m", "mypy"]], {"PGBUS_EMBEDDED": "0"}),
     "docs": (
         "pool",
         "docs",

@@ -82,6 +82,11 @@ def test_no_test_runs_on_the_wrong_versions(run):
     assert run(failing="tools.versions") == (1, [], list(PARTS))
 
 
+@pytest.mark.parametrize("arguments", [[], ["features"]])
+def test_no_test_runs_after_a_failed_check(run, arguments):
+    assert run(*arguments, failing="dev.py check") == (1, [], [])
+
+
 def test_no_test_runs_after_a_failed_installation(run):
     assert run(failing="3.11/bin/python3 dev.py run -c pass") == (3, [], [])
 
