@@ -196,11 +196,11 @@ def threads(*order):
     set_up()
     from django_pgbus.execution import scope
     from django_pgbus.execution.threads import calling_job, job_began
-    from django_pgbus.queues.message import current_job
+    from django_pgbus.queues.message import Delivery, current_job
 
     for library in order:
         globals()[library]()
-    job, seen = mock.Mock(step_state=None), []
+    job, seen = mock.Mock(Delivery, step_state=None), []
     job_began(job)
     current_job.set(job)
     within = scope.thread_state.scope = scope.Scope(threading.current_thread())

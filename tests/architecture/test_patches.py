@@ -162,7 +162,7 @@ def test_a_thread_that_no_patch_tracks_counts_only_if_it_started_during_the_job(
     # Free-threaded Python sets this flag by default, and the package then refuses the setting.
     monkeypatch.setattr("django_pgbus.conf.sys", mock.Mock(**{"flags.thread_inherit_context": False}))
     settings.PGBUS = {"DISABLED_PATCHES": "threads, logging"}
-    job, finish = mock.Mock(), threading.Event()
+    job, finish = DeliveryFactory(), threading.Event()
     agent, own = (threading.Thread(target=finish.wait) for _ in range(2))
     agent.start()
     threads.job_began(job)

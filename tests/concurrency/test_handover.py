@@ -13,6 +13,7 @@ from django.db import OperationalError
 
 from django_pgbus import Batch, limits_concurrency, task
 from django_pgbus.concurrency import handover, sql
+from django_pgbus.execution.executor import Executor
 from django_pgbus.jobs import claim
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.models import Archived, Message, Slot
@@ -129,11 +130,11 @@ def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
 
 def a_handover(*, busy=0, buffered=0):
     """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
-    group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
+    group = QueueGroup(a_plan().queue_groups[0], mock.create_autospec(Executor), *[mock.Mock()] * 3, "test")
     group.threads = SimpleNamespace(jobs_taken=0, busy=busy, buffered=buffered, jobs_without_thread=buffered)
     group._measured, group._average_run_seconds = True, 0.01
     group.set_levels({Level("default", 0): False})
-    group.put = mock.Mock()
+    group.put = mock.create_autospec(group.put)
     held = HeldDeliveries()
     shared = {"worker": uuid.uuid4(), "held": held, "reporter": Reporter(None, held), "stop_run": lambda job: None}
     consumer = Consumer(plan=a_plan(), queue_groups=[group], **shared)

@@ -37,6 +37,7 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, ProcessedEvent, Slot
+from django_pgbus.plugins.families import Readings
 from django_pgbus.queues.message import Level, identity_of
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.queues.stats import Count
@@ -455,7 +456,7 @@ def test_the_events_page_and_the_metrics_count_parked_events(admin_client):
     park("limited.above")
     cards = admin_client.get(reverse("admin:pgbus_subscription_changelist")).context["cards"]
     assert {card["label"]: card["number"] for card in cards}["parked"] == "1"
-    readings = mock.Mock()
+    readings = mock.create_autospec(Readings, instance=True)
     metrics.read_events(readings)
     readings.set.assert_any_call(metrics.COPIES, Count(1), "parked")
 

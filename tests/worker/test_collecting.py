@@ -37,7 +37,7 @@ class SteppedCompleter(module.Completer):
     """A completer on a simulated clock. It records the size of each write instead of writing."""
 
     def __init__(self):
-        super().__init__(HeldDeliveries(), mock.Mock(), lambda: None)
+        super().__init__(held := HeldDeliveries(), Reporter(None, held), lambda: None)
         self.now, self.writes, self.wakes = 1000.0, [], 0
 
     def wake(self):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import uuid
-from unittest import mock
 
 import pytest
 from django.db import ProgrammingError
@@ -16,7 +15,9 @@ from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import RunCount
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
@@ -252,7 +253,7 @@ def test_a_worker_continues_without_the_counts_table():
 
 def settled(*deliveries):
     """Let a completer that is to end write that they succeeded."""
-    completer = Completer(mock.MagicMock(), mock.MagicMock(), lambda: None)
+    completer = Completer(held := HeldDeliveries(), Reporter(None, held), lambda: None)
     for delivery in deliveries:
         completer.put(Success(delivery=delivery, result="null", ran_for=0.1, ended=0.0))
     completer._counter.flush_requested = True

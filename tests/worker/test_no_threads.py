@@ -14,6 +14,7 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation import interception
 from django_pgbus.jobs import operations
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
+from django_pgbus.streams.consuming.leases import Range
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
@@ -79,8 +80,8 @@ def test_a_range_without_a_thread_is_not_held_so_its_lease_expires(monkeypatch):
     runner = GroupRunner(StreamConsumerFactory(group="scarce"), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
-        runner.put(WorkItem(mock.Mock(lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
+        runner.put(WorkItem(mock.Mock(Range, lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
     assert (runner.held(), runner.busy) == ([], False)
-    runner.put(WorkItem(mock.Mock(lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
+    runner.put(WorkItem(mock.Mock(Range, lease_ids=[], confirmed_at=time.monotonic(), lasts=30.0)))
     runner.end()
     assert ended.wait(TIMEOUT_SECONDS)

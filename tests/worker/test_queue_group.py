@@ -7,6 +7,8 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.execution.runnable import Runnable
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
@@ -87,7 +89,7 @@ def test_a_group_claims_ahead_again_if_only_async_jobs_follow_the_stale_ones(gro
     group.threads.busy = 0
     is_async = mock.patch(
         "django_pgbus.worker.pools.queue_group.runnable_if_loaded",
-        return_value=mock.Mock(is_async=True, computes_keys=False),
+        return_value=mock.Mock(Runnable, is_async=True, computes_keys=False),
     )
     with is_async, mock.patch.object(group, "_prepare"):
         fill(group)
@@ -114,7 +116,7 @@ def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) ->
 @pytest.mark.parametrize(("has_children", "capacity"), [(True, 2), (False, 0)])
 def test_only_jobs_that_wait_for_a_thread_count_against_max_jobs(group, has_children, capacity):
     waiting = DeliveryFactory.build_batch(5)
-    throttle = Throttle(budget=JobBudget(2, mock.Mock(all=lambda: waiting), lambda: None))
+    throttle = Throttle(budget=JobBudget(2, mock.Mock(HeldDeliveries, all=lambda: waiting), lambda: None))
     group.has_children = has_children
     group.threads.put(waiting)
     throttle.groups.append(group)
