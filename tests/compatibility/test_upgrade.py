@@ -1,9 +1,11 @@
+from collections.abc import Sequence
+from typing import NamedTuple
 from unittest.mock import ANY
 
 import pytest
 
 from django_pgbus.tasks.masking import MASK
-from tests.compatibility.database import configured_server, connect, released_database, run_program
+from tests.compatibility.database import RELEASES, configured_server, connect, released_database, run_program
 
 VALUE_ERROR = "builtins.ValueError"
 WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
@@ -351,178 +353,79 @@ def test_the_newest_dump_holds_every_sequence():
     assert {call for sequence in SEQUENCES for call in sequence} <= {*CALLS, *CALLS_0_11_0}
 
 
-def drained(release):
+class Dump(NamedTuple):
+    """What a release's dump adds to the work that every dump holds, and the rows that are left after the drain."""
+
+    jobs: dict
+    calls: list
+    scenarios: dict
+    rows: dict
+    events: Sequence = ()
+    claims: int = 3
+    exit_code: int = 1  # Some jobs are meant to fail.
+
+
+def left(*, delayed, parked=2, dead, archived, empty=("Compensation",)):
+    counted = {"Delayed": delayed, "BlockedExecution": parked, "DeadLetter": dead, "Archived": archived}
+    return dict.fromkeys(["Message", "Slot", "UniquenessKey", "RangeLease", *empty], 0) | counted
+
+
+DUMPS = {
+    "0.1.0": Dump({}, [], {}, left(delayed=1, parked=0, dead=2, archived=20), exit_code=0),
+    "0.2.0": Dump(
+        JOBS_0_2_0, CALLS_0_2_0, SCENARIOS_0_2_0, left(delayed=2, parked=1, dead=4, archived=46, empty=["WorkflowWait"])
+    ),
+    "0.3.0": Dump(JOBS_0_3_0, CALLS_0_3_0, SCENARIOS_0_3_0, left(delayed=2, dead=4, archived=70)),
+    "0.4.0": Dump(JOBS_0_4_0, CALLS_0_4_0, SCENARIOS_0_4_0, left(delayed=2, dead=4, archived=85), EVENTS_0_4_0),
+    "0.5.0": Dump(
+        JOBS_0_5_0, CALLS_0_5_0, SCENARIOS_0_5_0, left(delayed=2, dead=7, archived=104), EVENTS_0_5_0, claims=7
+    ),
+    "0.6.0": Dump(
+        JOBS_0_6_0, CALLS_0_6_0, SCENARIOS_0_6_0, left(delayed=3, dead=7, archived=116), EVENTS_0_6_0, claims=8
+    ),
+    "0.7.0": Dump(
+        JOBS_0_7_0, CALLS_0_7_0, SCENARIOS_0_7_0, left(delayed=3, dead=7, archived=125), EVENTS_0_6_0, claims=8
+    ),
+    "0.8.0": Dump(
+        JOBS_0_7_0, CALLS_0_8_0, SCENARIOS_0_8_0, left(delayed=3, dead=7, archived=125), EVENTS_0_6_0, claims=8
+    ),
+    "0.9.0": Dump(
+        JOBS_0_7_0, CALLS_0_9_0, SCENARIOS_0_9_0, left(delayed=3, dead=7, archived=139), EVENTS_0_9_0, claims=12
+    ),
+    "0.10.0": Dump(
+        JOBS_0_10_0, CALLS_0_10_0, SCENARIOS_0_10_0, left(delayed=3, dead=7, archived=142), EVENTS_0_9_0, claims=12
+    ),
+    "0.11.0": Dump(
+        JOBS_0_11_0, CALLS_0_11_0, SCENARIOS_0_11_0, left(delayed=2, dead=7, archived=155), EVENTS_0_11_0, claims=15
+    ),
+}
+DUMPS["0.10.1"] = DUMPS["0.10.0"]  # It stores nothing new.
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_data_written_by_a_release_is_migrated_and_drained(release):
+    dump = DUMPS[release]
+
     with released_database(configured_server(), release) as database:
-        return run_program("drain", database, release, lease=longest_usable_lease(database))
+        outcomes = run_program("drain", database, release, lease=longest_usable_lease(database))
 
-
-def assert_outcomes(outcomes, *, jobs, calls, rows, events=(), claims=3):
-    """Check the work that every dump holds, together with the `jobs` and `calls` that only this one has."""
-    assert outcomes["jobs"] == JOBS | jobs
+    assert outcomes["jobs"] == JOBS | dump.jobs
+    assert outcomes["scenarios"] == dump.scenarios
+    assert outcomes["exit_code"] == dump.exit_code
 
     # Everything unfinished ran exactly once, and nothing that had finished ran again.
-    assert sorted(outcomes["calls"]) == sorted(CALLS + calls)
+    assert sorted(outcomes["calls"]) == sorted(CALLS + dump.calls)
     for sequence in SEQUENCES:
         calls_made = [call for call in outcomes["calls"] if call in sequence]
         assert calls_made in ([], sequence)
     assert outcomes["unique_key_held"] == {"before": True, "after": False}
     assert outcomes["open_batches"] == 0
 
-    assert outcomes["event_outcomes"] == sorted([*EVENTS, *events])
-    assert outcomes["completed_claims"] == claims
+    assert outcomes["event_outcomes"] == sorted([*EVENTS, *dump.events])
+    assert outcomes["completed_claims"] == dump.claims
 
     assert outcomes["entries"] == [1, 2, 3, 4, 5, 6, 7, 8]
     assert outcomes["failed_entries"] == [[3, "dead"]]
     assert outcomes["lag"] == 0
 
-    remaining = dict.fromkeys(["Message", "BlockedExecution", "Slot", "UniquenessKey", "RangeLease"], 0) | rows
-    assert {model: outcomes["rows"][model] for model in remaining} == remaining
-
-
-def test_data_written_by_0_1_0_is_migrated_and_drained():
-    outcomes = drained("0.1.0")
-
-    assert_outcomes(outcomes, jobs={}, calls=[], rows={"Delayed": 1, "DeadLetter": 2, "Archived": 20})
-    assert outcomes["exit_code"] == 0
-
-
-def test_data_written_by_0_2_0_is_migrated_and_drained():
-    outcomes = drained("0.2.0")
-
-    rows = {"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 46, "WorkflowWait": 0}
-    assert_outcomes(outcomes, jobs=JOBS_0_2_0, calls=CALLS_0_2_0, rows=rows)
-    assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
-    assert outcomes["scenarios"] == SCENARIOS_0_2_0
-
-
-def test_data_written_by_0_3_0_is_migrated_and_drained():
-    outcomes = drained("0.3.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_3_0,
-        calls=CALLS_0_3_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 70, "Compensation": 0},
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_3_0
-
-
-def test_data_written_by_0_4_0_is_migrated_and_drained():
-    outcomes = drained("0.4.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_4_0,
-        calls=CALLS_0_4_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 85, "Compensation": 0},
-        events=EVENTS_0_4_0,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_4_0
-
-
-def test_data_written_by_0_5_0_is_migrated_and_drained():
-    outcomes = drained("0.5.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_5_0,
-        calls=CALLS_0_5_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 104, "Compensation": 0},
-        events=EVENTS_0_5_0,
-        claims=7,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_5_0
-
-
-def test_data_written_by_0_6_0_is_migrated_and_drained():
-    outcomes = drained("0.6.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_6_0,
-        calls=CALLS_0_6_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 116, "Compensation": 0},
-        events=EVENTS_0_6_0,
-        claims=8,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_6_0
-
-
-def test_data_written_by_0_7_0_is_migrated_and_drained():
-    outcomes = drained("0.7.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_7_0,
-        calls=CALLS_0_7_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 125, "Compensation": 0},
-        events=EVENTS_0_6_0,
-        claims=8,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_7_0
-
-
-def test_data_written_by_0_8_0_is_migrated_and_drained():
-    outcomes = drained("0.8.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_7_0,
-        calls=CALLS_0_8_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 125, "Compensation": 0},
-        events=EVENTS_0_6_0,
-        claims=8,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_8_0
-
-
-def test_data_written_by_0_9_0_is_migrated_and_drained():
-    outcomes = drained("0.9.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_9_0,
-        calls=CALLS_0_9_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 139, "Compensation": 0},
-        events=EVENTS_0_9_0,
-        claims=12,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_9_0
-
-
-@pytest.mark.parametrize("release", ["0.10.0", "0.10.1"])  # 0.10.1 stores nothing new.
-def test_data_written_by_0_10_is_migrated_and_drained(release):
-    outcomes = drained(release)
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_10_0,
-        calls=CALLS_0_10_0,
-        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 142, "Compensation": 0},
-        events=EVENTS_0_9_0,
-        claims=12,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_10_0
-
-
-def test_data_written_by_0_11_0_is_migrated_and_drained():
-    outcomes = drained("0.11.0")
-
-    assert_outcomes(
-        outcomes,
-        jobs=JOBS_0_11_0,
-        calls=CALLS_0_11_0,
-        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 155, "Compensation": 0},
-        events=EVENTS_0_11_0,
-        claims=15,
-    )
-    assert outcomes["exit_code"] == 1
-    assert outcomes["scenarios"] == SCENARIOS_0_11_0
+    assert {model: outcomes["rows"][model] for model in dump.rows} == dump.rows
