@@ -13,4 +13,4 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     """Enqueue the `on_failure` tasks of the jobs that have ended without success."""
     if jobs := [job for job in jobs if job.has_failure_task]:
         enqueue_after(sql.DEAD, [job.id for job in jobs if job.state == "dead"])
-        enqueue_after(sql.TAKE_DISCARDED, [job.id for job in jobs if job.state == "discarded"])
+        enqueue_after(sql.DISCARDED, [job.id for job in jobs if job.state == "discarded"])

@@ -9,9 +9,9 @@ from typing import Any, Final
 from django.core.management import CommandError
 from django.db import connections, migrations, router
 
-# Earlier workers rely on triggers and sweeps that are gone.
-OLDEST_WORKER: Final = (0, 9, 0)
-# The schema of that release. The code for an earlier one cannot run every job that is stored today.
+# Earlier workers rely on indexes, triggers and sweeps that are gone.
+OLDEST_WORKER: Final = (0, 11, 0)
+# The code for an earlier schema cannot run every job that is stored today.
 OLDEST_SCHEMA: Final = "0051_stacks"
 MAX_NAMED_WORKERS: Final = 5
 

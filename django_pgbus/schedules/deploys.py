@@ -11,7 +11,7 @@ like a lease, and each row lists the versions that declare it as it is stored. T
 
 The schedule of a renamed task keeps its row, so the rename is a change like any other (see declarations.py).
 
-Versions decide who fires a schedule, rather than releases, because workers of 0.10.1 read only the versions.
+Versions decide who fires a schedule, rather than releases, because the previous release's workers read only those.
 """
 
 from __future__ import annotations

@@ -6,9 +6,7 @@ period. After the clock has moved back, the schedule continues at the first slot
 
 The history also lists the schedule's most recent jobs. The `history` column has times in microseconds:
 
-    {"periods": [[first, last], ...], "last_job_id": 17, "runs": [[job id, slot, is manual], ...]}
-
-`last_job_id` is only for workers of 0.10.1. If it differs from the row's, they count all slots up to `last_slot` as fired.
+    {"periods": [[first, last], ...], "runs": [[job id, slot, is manual], ...]}
 """
 
 from __future__ import annotations
@@ -63,8 +61,7 @@ class History:
         periods = [[microseconds(first), microseconds(last)] for first, last in self.periods]
         newest_runs = [*reversed(new_runs), *self.runs][:MAX_RUNS]
         runs = [[run.job_id, microseconds(run.slot), run.manual] for run in newest_runs]
-        last_job_id = newest_runs[0].job_id if newest_runs else None
-        return json.dumps({"periods": periods, "last_job_id": last_job_id, "runs": runs})
+        return json.dumps({"periods": periods, "runs": runs})
 
     def first_unfired(self, timing: Timing, slot: datetime) -> datetime:
         """Return `slot` if it has not been fired, or else the first later slot that has not."""

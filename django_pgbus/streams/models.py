@@ -268,11 +268,11 @@ class EntryException(models.Model):
                 name="pgbus_stream_exceptions_halts",
                 condition=models.Q(status="dead", halts_key=True),
             ),
-            # Only the workers of 0.10.1 use this one.
+            # Finds the entries without a key, however many others wait behind theirs.
             models.Index(
-                fields=["group", "key", "position"],
-                name="pgbus_stream_exceptions_key",
-                condition=models.Q(key__isnull=False) & ~models.Q(status="dead"),
+                fields=["group", "position"],
+                name="pgbus_stream_exceptions_no_key",
+                condition=models.Q(key__isnull=True) & ~models.Q(status="dead"),
             ),
             # For the sweep that purges old dead letters. Only a statement that tests `failed_at` matches the second
             # condition, which keeps other statements about dead letters from scanning this index.

@@ -112,7 +112,7 @@ class BoundKey(Bound):
 
     strategy: str
     on_conflict: str
-    # None unless the task has "keep_last". Only workers of 0.10.1 read the number, to tell whether the job has started.
+    # None unless the task has "keep_last". The number is unused, but the field is the only stored mark of that rule.
     unstarted_delivery: int | None = None
     tenant: str | None = None  # the schema that owns an "until_executed" key
     # The key without its tenant's prefix. The enqueue also checks that no job holds this for all tenants.

@@ -28,7 +28,7 @@ COLUMNS = {
     },
     "pgbus_delayed": {
         "due_at": "When the job moves to its queue.",
-        "debounce_key": "Only processes of 0.10.1 set it, to merge their debounced calls into this row.",
+        "debounce_key": "Unused. It is set only in debounced jobs that an earlier release stored.",
     },
     "pgbus_blocked_executions": {
         "due_at": "When a delayed job becomes eligible to run.",

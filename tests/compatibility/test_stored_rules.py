@@ -68,13 +68,6 @@ def test_the_previous_release_reads_every_declarable_value(released):
         assert fields == {field: value for field, value in fields_in(text).items() if field in known}, advice
 
 
-def with_the_halt_spelled_out(rules, others):
-    """Return a job as the previous release must declare it, whose ordered keys do not halt by default."""
-    if rules.get("limit", {}).get("ordered"):
-        rules = {**rules, "limit": {"on_dead_letter": "halt", **rules["limit"]}}
-    return rules, others
-
-
 @fails_if(
     without_code(
         "if (value := getattr(self, name)) != default",
@@ -85,12 +78,9 @@ def with_the_halt_spelled_out(rules, others):
 def test_the_previous_release_writes_the_same_text(released):
     """SQL searches the text, and a release is identified by its terms, so order and spacing count."""
     jobs = declarable.jobs()
-    results = zip(jobs, in_release(released, write, [with_the_halt_spelled_out(*job) for job in jobs]), strict=True)
+    results = zip(jobs, in_release(released, write, jobs), strict=True)
     accepted = [(job, written) for job, written in results if written]
 
     assert accepted
     for job, written in accepted:
-        rules, _others = job
-        # That release stored no debounce rule. Such a job now requires a feature, so its workers never read the text.
-        compared = ["terms"] if "debounce" in rules else list(written)
-        assert [write(job)[name] for name in compared] == [written[name] for name in compared], job
+        assert write(job) == written, job

@@ -141,7 +141,7 @@ def test_cancelling_a_merged_call_stops_the_run():
 
 
 def test_a_job_without_the_rule_runs_once_beside_later_calls():
-    """The previous release merges its calls into such a row."""
+    """An earlier release stored such a row."""
     DelayedFactory(
         task=reindex.module_path, payload='{"args":["a",1],"kwargs":{}}', reason="debounced", debounce_key="k"
     )

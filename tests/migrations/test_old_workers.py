@@ -34,12 +34,14 @@ def applied(app="pgbus"):
     return MigrationRecorder.Migration.objects.filter(app=app).count()
 
 
-@pytest.mark.parametrize(("version", "schema"), [("0.1.0", "0001"), ("0.8.0", "0049"), ("0.8.0", "0051")])
+@pytest.mark.parametrize(
+    ("version", "schema"), [("0.1.0", "0001"), ("0.8.0", "0049"), ("0.10.1", "0051"), ("0.10.1", "0060")]
+)
 def test_no_migration_of_any_app_is_applied_beside_an_old_worker(version, schema):
     migrate("pgbus", schema)
     migrate("admin", "zero")
     a_worker(version)
-    a_worker("0.10.1")
+    a_worker("0.11.0")
     with pytest.raises(CommandError, match=rf"found 1 \({version} on host-1, pid 42\)"):
         migrate()
     assert (applied(), applied("admin")) == (int(schema), 0)
@@ -47,7 +49,7 @@ def test_no_migration_of_any_app_is_applied_beside_an_old_worker(version, schema
 
 def test_recent_workers_and_the_row_of_a_dead_one_refuse_nothing():
     migrate("pgbus", "0051")
-    for version in ("0.9.0", "0.10.1", "1.0.0rc1", "unknown"):
+    for version in ("0.11.0", "0.12.0", "1.0.0rc1", "unknown"):
         a_worker(version)
     a_worker("0.8.0", silent_for="61 minutes")
     migrate("pgbus", "0052")

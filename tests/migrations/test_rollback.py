@@ -8,7 +8,7 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db.migrations.recorder import MigrationRecorder
 
-from django_pgbus import GiveUp, task
+from django_pgbus import GiveUp, cancel, task
 from django_pgbus.streams import logs
 from django_pgbus.testing import run_enqueued
 from tests.jobs import noop
@@ -27,6 +27,10 @@ JOB = "'default', 0, 'tests.jobs.noop', 'default', '{}'"
 @task
 def gives_up():
     raise GiveUp
+
+
+@task(on_failure=gives_up)
+def with_failure_task(): ...
 
 
 @pytest.fixture(autouse=True)
@@ -91,6 +95,13 @@ def test_a_rollback_leaves_no_debounced_job_that_the_previous_release_cannot_run
     [(delayed,)] = execute("SELECT constraints FROM pgbus_delayed")
     assert waits_for == "key"
     assert [stored[0] if isinstance(stored, list) else None for stored in (parked, delayed)] == [features] * 2
+
+
+def test_a_rollback_marks_the_failure_task_of_a_cancelled_job_as_enqueued():
+    """The sweep of 0.10.1 would enqueue it again."""
+    cancel(with_failure_task.enqueue().id)
+    migrate("0051")
+    assert execute("SELECT constraints -> 1 ->> 'on_failure_pending' FROM pgbus_archive") == [("false",)]
 
 
 def test_finished_jobs_and_empty_streams_refuse_nothing():

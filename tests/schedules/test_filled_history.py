@@ -63,7 +63,8 @@ def test_every_batch_is_filled_and_other_rows_stay(monkeypatch):
         schedule(name, plain, cron=HOURLY, timezone="UTC")
     work(at(1))
     schedule("never fired", plain, cron=HOURLY, timezone="UTC")
-    current = row("current").history
+    current = {**row("current").history, "last_job_id": row("current").last_job_id}  # as 0.10.1 wrote it
+    Schedule.objects.filter(name="current").update(history=current)
     Schedule.objects.exclude(name="current").update(history=None, skips=[{"reason": "missed"}, 7])
 
     migrate()
