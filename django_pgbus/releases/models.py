@@ -24,6 +24,8 @@ class Release(models.Model):
     migrated_at = models.DateTimeField(null=True)
     # When a worker was last known to run this release, or NULL if none has. It is renewed every few minutes while one does.
     worked_at = models.DateTimeField(null=True)
+    # For the id of each supervisor that has lately replaced a process of this release: until when that keeps it live.
+    replacements = models.JSONField(null=True)
 
     class Meta:
         db_table = "pgbus_releases"

@@ -170,7 +170,9 @@ _PING_ANSWERED: Final = 0
 _FIRST_RENEWAL: Final = 1  # of the latest series; see `Vitals.renewals()`
 _LAST_RENEWAL: Final = 2
 _GRACE_EXTENDED: Final = 3
-_TIME_COUNT: Final = 4
+_DISMISSED: Final = 4
+_RELEASE_KEPT: Final = 5
+_TIME_COUNT: Final = 6
 
 _HARD_LIMIT_RECORD: Final = struct.Struct("ddqqqq")  # the fields of `HardLimit`, in their order
 _DUE_AT: Final = struct.Struct("d")  # only the first field of such a record, which is 0 if the record is free
@@ -255,6 +257,15 @@ class Vitals:
         """
         self._times[_GRACE_EXTENDED] = time.monotonic()
 
+    @property
+    def is_dismissed(self) -> bool:
+        """Return whether no process will replace this one, because the supervisor is stopping or has died."""
+        return bool(self._times[_DISMISSED])
+
+    def note_release_kept(self) -> None:
+        """Tell the supervisor that this process keeps its release live for a replacement, which may never start."""
+        self._times[_RELEASE_KEPT] = time.monotonic()
+
     def renewals(self) -> tuple[float, float]:
         """
         Return when the supervisor first and last renewed this worker's leases, in its latest series of renewals.
@@ -277,6 +288,15 @@ class Vitals:
     def grace_extended_at(self) -> float:
         """Return when the process last asked not to be killed at the end of its shutdown's grace period, or 0."""
         return float(self._times[_GRACE_EXTENDED])
+
+    @property
+    def has_kept_release(self) -> bool:
+        """Return whether the process expected a replacement when it exited."""
+        return bool(self._times[_RELEASE_KEPT])
+
+    def dismiss(self) -> None:
+        """Record that no process will replace this one. If the supervisor has died, the process calls this itself."""
+        self._times[_DISMISSED] = time.monotonic()
 
     def overdue(self, now: float) -> set[HardLimit]:
         """Return the jobs and stream handlers that are still running at their hard limit."""

@@ -185,6 +185,9 @@ COLUMNS = {
         "wake_at": "NULL if no job waits. Otherwise a time at which workers read the key again.",
         "released": "The ids of the jobs that were released to their queues and have not taken a token yet.",
     },
+    "pgbus_releases": {
+        "replacements": "By supervisor id, until when the replacement of a worker process keeps the release live.",
+    },
     "pgbus_semaphores": {
         "name": "The original key, if `key` is a hash.",
         "capacity": "The declared concurrency limit. An override takes precedence.",

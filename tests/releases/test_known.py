@@ -1,5 +1,6 @@
 """Whose declarations are in force while releases overlap."""
 
+import uuid
 from datetime import timedelta
 
 import pytest
@@ -10,6 +11,7 @@ from django_pgbus.releases import known, own, sql, sweeps
 from django_pgbus.releases.kinds import Kind
 from django_pgbus.releases.known import GRACE, MAX_WAIT
 from django_pgbus.tasks.declarations import all_kinds
+from tests.support.sessions import execute
 from tests.support.stored import as_worker, declared, let_pass, migrate, start_worker, stop_workers
 
 pytestmark = pytest.mark.django_db
@@ -51,6 +53,46 @@ def test_a_removed_declaration_is_in_force_until_its_last_worker_stops():
     assert declaring() == ["old"]
     stop_workers("old")
     assert declaring() == []
+
+
+def replace_a_process(fingerprint, lease=MINUTE):
+    """End the release's only process as its supervisor does, and return the supervisor's id."""
+    start_worker(fingerprint, **HAS)
+    supervisor = uuid.uuid4()
+    Worker.objects.filter(release=fingerprint).update(supervisor=supervisor, lease=lease)
+    sql.BEGIN_REPLACEMENT.execute(worker=Worker.objects.get(release=fingerprint).id)
+    stop_workers(fingerprint)
+    return str(supervisor)
+
+
+@pytest.mark.parametrize(("lease", "in_force"), [(MINUTE, ["old"]), (timedelta(0), [])])
+def test_a_replaced_process_counts_for_one_lease(lease, in_force):
+    replace_a_process("old", lease)
+    start_worker("new")
+    assert declaring() == in_force
+
+
+def test_a_supervisor_that_stops_ends_only_its_own_replacements():
+    first, second = replace_a_process("old"), replace_a_process("old")
+    start_worker("new")
+    for supervisor, in_force in [(second, ["old"]), (first, [])]:
+        sql.END_REPLACEMENTS.execute(supervisor=supervisor)
+        known.view(fresh=True)
+        assert declaring() == in_force
+
+
+def test_expired_replacements_do_not_pile_up():
+    replace_a_process("old", timedelta(0))
+    supervisor = replace_a_process("old")
+    assert list(Release.objects.get().replacements) == [supervisor]
+
+
+def test_migrate_can_read_the_releases_before_it_adds_the_column_of_replacements():
+    """Otherwise the upgrade would miss a likely rename."""
+    start_worker("old", **HAS)
+    execute("ALTER TABLE pgbus_releases DROP COLUMN replacements")
+    known.view(fresh=True)
+    assert declaring() == ["old"]
 
 
 def test_a_killed_worker_counts_until_its_lease_expires():

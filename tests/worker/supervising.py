@@ -53,6 +53,10 @@ class Recorder:
     def release_ranges(self, worker, *, stopped):
         pass
 
+    def begin_replacement(self, worker): ...
+
+    def end_replacements(self, supervisor): ...
+
     def unregister_and_promote(self, worker): ...
 
     def hand_back_unreported(self, worker, last_claimed_at):

@@ -185,6 +185,7 @@ class Supervisor:
 
         self._monitors_due_at = float("inf")
         self._grace_ends_at = float("inf")
+        self._release_kept_until = float("-inf")  # for the replacement of the process that has exited last
         self._final_repairs_end_at: float | None = None  # set once only repairs keep the supervisor from exiting
         # Infinite at first, so that /live succeeds while `runworker` waits for migrations.
         self._last_iteration_at = float("inf")
@@ -233,11 +234,16 @@ class Supervisor:
             return False
         if self.stage == ShutdownStage.RUN and any(seat.start_at is not None for seat in self.seats):
             return False
+
+        # A stop ends this release at once, even if a process was replaced just before.
+        now = time.monotonic()
+        if now < self._release_kept_until:
+            self._release_kept_until = float("-inf")
+            self._repairs.end_replacements(self.id)
         if self._repairs.idle:
             return True
 
         # Only repairs are left. The database may be unreachable, so they get a limited time from this point.
-        now = time.monotonic()
         if self._final_repairs_end_at is None:
             self._final_repairs_end_at = now + REPAIR_WAIT_AT_EXIT_SECONDS
         exit_at = self._final_repairs_end_at
@@ -451,6 +457,10 @@ class Supervisor:
         # Kill the programs of its jobs before the repair, so that none of them overlaps the retry of its job.
         supervised.end_programs(orderly=is_orderly)
 
+        will_be_replaced = self.stage == ShutdownStage.RUN
+        if supervised.vitals.has_kept_release or (will_be_replaced and not is_orderly):
+            self._release_kept_until = now + self.plan.process.lease
+
         # Unless the exit was orderly, a repair is needed even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
         if not is_orderly:
@@ -458,6 +468,7 @@ class Supervisor:
                 exit_reason=reason,
                 worker=supervised.id,
                 held=held_jobs,
+                will_be_replaced=will_be_replaced,
                 timed_out=reported.timed_out,
                 job_ids_on_dead_loop=reported.job_ids_on_dead_loop,
                 last_claimed_at=reported.last_claimed_at,

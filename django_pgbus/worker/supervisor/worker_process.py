@@ -161,6 +161,7 @@ class SupervisedProcess:
         if stage <= self.requested_stage:
             return
         self.requested_stage = stage
+        self.vitals.dismiss()  # The signal alone does not say who has sent it.
         if stage == ShutdownStage.KILL:
             self.is_killed_for_shutdown = True
         self._signal(_SIGNAL_FOR_STAGE[stage])
