@@ -568,8 +568,7 @@ _IS_RETRYING = f"exception.status IN ('ready', 'running') AND CASE WHEN {HAS_FAI
 _IS_WAITING = f"exception.status IN ('ready', 'running') AND CASE WHEN NOT {HAS_FAILED} THEN true END"
 
 # Lists one page of dead letters, then retrying entries, then those that wait. `page` picks the ids, and only their rows are
-# read in full. No index tells the last two sections apart, so this may read all retry entries of the groups, as
-# `CLAIM_RETRY_ENTRIES` does.
+# read in full. No index tells the last two sections apart, so this may read all retry entries of the groups.
 #
 # `section` is 0, 1 or 2 for these three kinds, and the `start_` parameters say where the page begins.
 RETRY_ENTRIES = Statement(

@@ -175,15 +175,23 @@ def test_a_dead_letter_that_was_stored_without_the_mark_halts_nothing(db):
     assert (done, halts(), sweeps.purge_dead()) == ([1, 2], [], 1)
 
 
-def test_a_search_looks_a_halted_key_up_once_however_many_entries_wait(db):
-    a_ledger("a" * 2000)
+def rows_read() -> int:
+    [(count,)] = execute(
+        "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'pgbus_stream_exceptions'"
+    )
+    return count
+
+
+def test_other_keys_do_not_read_the_entries_that_wait_for_a_halted_one(db):
+    stream = a_ledger("a" * 2000)
     consume_stream("ledger", raise_failures=False, limit=3000)
     execute("ANALYZE pgbus_stream_exceptions")
-    count_lookups = "SELECT pg_stat_get_xact_numscans('pgbus_stream_exceptions_order'::regclass)"
-    [(before,)] = execute(count_lookups)
+    append(stream, ["b", None])
+    before = rows_read()
+    run_inline()
     assert not retry_entries.claim(groups.find("ledger", "totals"), limit=20, token=uuid.uuid4(), lease=30)
-    [(after,)] = execute(count_lookups)
-    assert 1 <= after - before < 10
+    assert done == [1, 2001, 2002]
+    assert rows_read() - before < 100
 
 
 def test_the_halted_keys_of_a_group_are_counted(db):

@@ -11,7 +11,7 @@ from unittest import mock
 import pytest
 
 from django_pgbus import signals
-from django_pgbus.models import EntryException
+from django_pgbus.models import ConsumerGroup, EntryException
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams.consuming import claiming, group_runner
 from django_pgbus.streams.consuming import loop as loop_streams
@@ -27,6 +27,7 @@ from tests.support.consumer_groups import (
     failed,
     run_consumer_groups,
 )
+from tests.support.factories import DeadEntryFactory, EntryExceptionFactory
 from tests.support.ranges import Claimer, a_group, a_stream
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import execute
@@ -164,16 +165,16 @@ def test_only_a_run_that_has_begun_counts_as_an_attempt():
 
 def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
     """Let a search that finds an entry on its own count as slow, and return a list of the positions that searches found."""
-    search, positions = retry_entries.claim, []
+    search, positions = retry_entries.search, []
 
     def searched(*args, **kwargs):
         found = search(*args, **kwargs)
-        positions.extend(alone.position for alone in found)
-        monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0.0 if found else float("inf"))
+        positions.extend(alone.position for alone in found.claimed)
+        monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0.0 if found.claimed else float("inf"))
         return found
 
     monkeypatch.setattr(group_runner, "SEARCH_BACKOFF_FACTOR", mock.MagicMock(__mul__=lambda self, took: seconds))
-    monkeypatch.setattr(retry_entries, "claim", searched)
+    monkeypatch.setattr(retry_entries, "search", searched)
     return positions
 
 
@@ -205,17 +206,49 @@ def test_a_search_that_reached_its_limit_is_resumed_and_not_restarted(monkeypatc
     a_stream(entries=entries)
     done = failing_at_first(entries)
     after_a_find_the_search_rests(monkeypatch, 3600)
-    search, began_at = retry_entries.claim, []
+    search, began_at = retry_entries.search, []
 
     def searched(group, *, after, **more):
         found = search(group, after=after, **more)
-        began_at.extend([after] if found else [])
+        began_at.extend([after] if found.claimed else [])
         return found
 
-    monkeypatch.setattr(retry_entries, "claim", searched)
+    monkeypatch.setattr(retry_entries, "search", searched)
     with a_worker(**ALL_STREAMS):
         until(lambda: len(done) == entries)
     assert began_at == [0, group_runner.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM]
+
+
+def halt_keys(keys: str) -> None:
+    """Store a dead letter for each key, and an entry that waits for it. The stream does not have their positions."""
+    group = ConsumerGroup.objects.get()
+    for number, key in enumerate(keys):
+        DeadEntryFactory(group=group, position=-2 * number - 2, key=key, halts_key=True)
+        EntryExceptionFactory(group=group, position=-2 * number - 1, key=key)
+
+
+@pytest.mark.parametrize("limit", [1, 20])
+def test_a_burst_reaches_the_due_entries_of_every_page_of_keys(monkeypatch, limit):
+    monkeypatch.setattr(retry_entries, "KEYS_PER_PAGE", 2)
+    monkeypatch.setattr(group_runner, "MAX_RETRY_ENTRIES_PER_CLAIM", limit)
+    accounts = ["z", "y", None, "x", "c"]
+    a_stream().append_many([{"n": n, "account": account} for n, account in enumerate(accounts)])
+    done = failing_at_first(len(accounts), key=by_account)
+    halt_keys("abdefgh")
+    run_consumer_groups()
+    assert sorted(done) == [0, 1, 2, 3, 4]
+
+
+def test_a_claim_passes_the_pages_whose_keys_are_halted(monkeypatch):
+    monkeypatch.setattr(retry_entries, "KEYS_PER_PAGE", 2)
+    a_stream(entries=1)
+    a_group(by_account)
+    group = Claimer().group
+    halt_keys("abcde")
+    EntryExceptionFactory(group=ConsumerGroup.objects.get(), position=1, key="z")
+    lease = {"limit": 20, "token": uuid.uuid4(), "lease": 30.0}
+    assert retry_entries.search(group, from_key="", after=0, **lease) == ([], "c")
+    assert [retry.key for retry in retry_entries.claim(group, **lease)] == ["z"]
 
 
 def test_a_finished_range_triggers_a_search_before_a_burst_ends(monkeypatch):
@@ -284,7 +317,7 @@ def searching(monkeypatch):
     now = [1000.0]
     for module in (loop_streams, claiming, group_runner):
         monkeypatch.setattr(module, "time", mock.Mock(monotonic=lambda: now[0]))
-    monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
+    monkeypatch.setattr(retry_entries, "search", lambda *args, **kwargs: now.insert(0, now[0] + 60) or ([], None))
     calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())
     one = loop_streams.StreamLoop(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
     one._find_groups()
@@ -303,6 +336,18 @@ def test_an_empty_search_result_is_remembered_during_the_backoff(searching):
     one._claimer._claim_retries(runner)
     one._claimer._claim_retries(runner)
     assert runner._waits_for_keys
+
+
+@pytest.mark.parametrize("handler_ends", [False, True])
+def test_only_a_whole_undisturbed_pass_shows_that_the_due_entries_wait(searching, monkeypatch, handler_ends):
+    one, runner, now = searching
+    monkeypatch.setattr(retry_entries, "search", mock.Mock(side_effect=[([], "m"), ([], None)]))
+    one._claimer._claim_retries(runner)
+    assert runner.has_claimable_retries(now[0])
+    if handler_ends:
+        runner.recheck_waiting_retries()
+    one._claimer._claim_retries(runner)
+    assert (runner.retries_due_at <= now[0], runner._waits_for_keys) == (handler_ends, not handler_ends)
 
 
 def test_a_loop_that_may_not_claim_does_not_busy_poll_for_due_entries(searching):
