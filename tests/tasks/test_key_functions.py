@@ -13,6 +13,7 @@ from uuid import UUID
 
 import pytest
 from django.db import transaction
+from django.views.decorators.debug import sensitive_variables
 
 from django_pgbus import (
     Batch,
@@ -255,6 +256,10 @@ def in_unnamed_shop(func):
     return functools.wraps(func)(lambda *args: func(*args[1:]))
 
 
+def with_order_last(func):
+    return functools.wraps(func)(lambda order, *args: func(*args, order))
+
+
 def logged(func):
     return functools.wraps(func)(lambda *args, **kwargs: func(*args, **kwargs))
 
@@ -270,14 +275,22 @@ CHARGE = "client, order, currency='EUR'"
         ([with_declared_client], CHARGE, "order", [7, "USD"], False),
         ([with_declared_client, transaction.atomic], CHARGE, "order", [7, "USD"], False),
         ([with_client_by_name], CHARGE, "order", [7, "USD"], False),
-        ([with_client], CHARGE, "order", [7], False),
-        ([with_client], CHARGE, "order, *args, **kwargs", [7, "USD"], False),
+        ([with_declared_client, logged], CHARGE, "order", [7, "USD"], False),
+        ([with_client_by_name, logged], CHARGE, "order", [7, "USD"], False),
+        ([with_client], "client, order", "order", [7], False),
+        ([with_client], "client, order, currency", "order, *args, **kwargs", [7, "USD"], False),
+        ([in_shop], "order, full=False, **options", "shop, order", ["shop", 7], False),
+        ([in_unnamed_shop], "order, full=False", "shop, order", ["shop", 7], False),
+        ([with_order_last], "shop, order", "order, *args", [7, "shop"], False),
+        ([with_order_last, logged], "shop, order", "order, *args", [7, "shop"], False),
+        ([logged], "shop, full=False, order=7", "shop, order", ["shop", True], False),
+        ([logged], "shop, full=False, *, order=7", "order", ["shop", True], False),
         ([in_shop], "order", "shop, order", ["shop", 7], False),
         ([in_unnamed_shop], "order", "shop, order", ["shop", 7], False),
-        ([with_client], CHARGE, "order", [7, "USD"], True),
-        ([with_client], CHARGE, "*, order", [7, "USD"], True),
-        ([with_client, transaction.atomic], CHARGE, "order", [7, "USD"], True),
-        ([transaction.atomic, with_client], CHARGE, "order", [7, "USD"], True),
+        ([with_client], "client, order, currency", "order", [7, "USD"], True),
+        ([with_client], "client, shop, order", "order, shop", ["shop", 7], True),
+        ([with_client], CHARGE, "*, order, **kwargs", [7, "USD"], True),
+        ([in_shop], "order, full=False", "order", ["shop", 7], True),
         ([with_declared_client, in_shop], CHARGE, "order", ["shop", 7], True),
     ],
 )
@@ -296,9 +309,74 @@ def test_under_a_decorator_a_function_without_parameters_gets_none():
     assert key_of(lambda: "all", with_client(function(CHARGE)), 7) == "all"
 
 
-def test_under_a_decorator_swapped_names_are_refused():
+def test_swapped_names_are_refused_if_no_call_is_matched_by_name():
     with pytest.raises(InvalidTask, match=r"has \(order, shop\)"):
-        task(limit=Limit(to=1, key=function("shop, order")))(logged(function("order, shop")))
+        task(limit=Limit(to=1, key=function("region, shop, order")))(logged(function("order, shop")))
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("decorator", [logged, sensitive_variables("card"), functools.cache])
+@pytest.mark.parametrize(
+    ("parameters", "key", "expected"),
+    [
+        ("order_id, customer_id", lambda customer_id: f"{customer_id}", "7"),
+        ("order_id, customer_id", lambda customer_id, *args, **kwargs: f"{customer_id}", "7"),
+        ("order_id, customer_id", lambda *args, customer_id=None, **kwargs: f"{customer_id}", "7"),
+        ("order_id, customer_id", lambda customer_id, *, prefix="c": f"{prefix}{customer_id}", "c7"),
+        ("order_id, customer_id, *, full=False", lambda customer_id, full: f"{customer_id}-{full}", "7-False"),
+        ("order_id, customer_id, full=False", lambda order_id: f"{order_id}", "1"),
+        ("order_id, customer_id, full=False", lambda customer_id, order_id: f"{order_id}-{customer_id}", "1-7"),
+        ("order_id, customer_id, full=False", lambda order_id, customer_id, full=None: f"{full}", "False"),
+    ],
+)
+def test_under_a_wrapper_a_call_that_fits_is_matched_by_name(rule, decorator, parameters, key, expected):
+    declared = RULES[rule](key=key)(task(logged(decorator(function(parameters)))))
+    for args, kwargs in [([1, 7], {}), ([1], {"customer_id": 7}), ([], {"customer_id": 7, "order_id": 1})]:
+        assert getattr(declared, rule).key_of(declared, args, kwargs) == expected
+
+
+@task
+@logged
+def ship(order, shop): ...
+
+
+def test_under_a_wrapper_remote_matches_by_name():
+    sender = remote(ship, to="warehouse", key=lambda shop: shop)
+    assert sender.key([1, 7], {}) == sender.key([], {"shop": 7, "order": 1}) == 7
+
+
+def test_under_a_wrapper_the_context_is_no_argument():
+    func = function("context, order_id, customer_id")
+    declared = task(takes_context=True)(functools.wraps(func)(lambda ctx, *args: func(ctx, *args)))
+    assert Limit(to=1, key=lambda customer_id: f"{customer_id}").key_of(declared, [1, 7], {}) == "7"
+
+
+@pytest.mark.parametrize(
+    ("key", "args", "kwargs", "expected"),
+    [
+        (lambda order, *args, **kwargs: f"{order}{args}{kwargs}", [1, 7], {}, "1(7,){}"),
+        (lambda order, *args, **kwargs: f"{order}{args}{kwargs}", [1], {"shop": 7}, "1(){'shop': 7}"),
+        (lambda *args, **kwargs: f"{args}{kwargs}", [1], {"shop": 7}, "(1,){'shop': 7}"),
+        (lambda _, shop: f"{shop}", [1, 7], {}, "7"),
+        (lambda *, shop, **kwargs: f"{shop}{kwargs}", [], {"order": 1, "shop": 7}, "7{'order': 1}"),
+        (lambda order, shop, tags=(), *args: f"{tags}{args}", [1, 7], {}, "()()"),
+        (lambda order, shop, tags=(), client=None: f"{client}", [1, 7], {}, "None"),
+    ],
+)
+def test_under_a_wrapper_a_call_that_is_right_as_written_keeps_its_key(key, args, kwargs, expected):
+    assert key_of(key, logged(function("order, shop, tags=(), client=object()")), *args, **kwargs) == expected
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("key", ["order", "*, order", "order, *args, **kwargs"])
+@pytest.mark.parametrize("parameters", [CHARGE, "client, order, *more", "client=None, order=None"])
+@pytest.mark.parametrize("decorators", [[logged], [with_client, transaction.atomic], [transaction.atomic, with_client]])
+def test_skipping_a_parameter_that_a_wrapper_may_supply_is_refused(rule, key, parameters, decorators):
+    func = function(parameters)
+    for decorator in decorators:
+        func = decorator(func)
+    with pytest.raises(InvalidTask, match=r"skips \(client\).*name them.*__signature__"):
+        RULES[rule](key=function(key))(task(func))
 
 
 # --- the suggested key ----------------------------------------------------------------------------
