@@ -118,6 +118,11 @@ class BoundKey(Bound):
     # The key without its tenant's prefix. The enqueue also checks that no job holds this for all tenants.
     key_without_tenant: str | None = field(default=None, compare=False, repr=False)
 
+    @property
+    def drops_at_claim(self) -> bool:
+        """Return whether the job is discarded if another holds its key when a worker claims it."""
+        return self.strategy == "while_executing" and self.on_conflict != "reject"
+
     def terms(self) -> dict[str, Any]:
         """Return the fields to store. Only the enqueue needs `key_without_tenant`."""
         terms = Bound.terms(self)

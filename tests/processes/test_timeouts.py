@@ -7,8 +7,8 @@ import re
 import pytest
 
 from django_pgbus import JobCancelled, TaskTimeout, cancel
-from django_pgbus.models import StoredStep
-from tests.processes.support import catching_tasks, tasks
+from django_pgbus.models import Message, StoredStep
+from tests.processes.support import catching_tasks, continuing_tasks, tasks
 from tests.processes.support.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
 from tests.processes.support.workers import reported
 
@@ -110,9 +110,27 @@ def test_a_retry_after_the_hard_limit_waits_as_after_any_failure(runworker):
 def test_a_job_that_catches_its_timeout_and_returns_fails(runworker):
     runworker("--threads=8")
     jobs = {task.name: task.enqueue() for task in catching_tasks.ALL}
+    assert errors_of(jobs) == {name: [TaskTimeout] for name in jobs}
+    assert not StoredStep.objects.exists()
+
+
+def errors_of(jobs):
     for job in jobs.values():
         until(lambda job=job: is_dead(job.id) or is_archived(job.id))
         job.refresh()
-    errors = {name: [error.exception_class for error in job.errors] for name, job in jobs.items()}
-    assert errors == {name: [TaskTimeout] for name in jobs}
-    assert not StoredStep.objects.exists()
+    return {name: [error.exception_class for error in job.errors] for name, job in jobs.items()}
+
+
+def test_a_job_that_stores_its_continuation_after_its_timeout_succeeds(runworker):
+    renamed = continuing_tasks.thread.enqueue("plainly")
+    Message.objects.update(task=f"{continuing_tasks.__name__}.old_name")
+    jobs = {(task.name, how): task.enqueue(how) for task, how in continuing_tasks.SUCCEED} | {"alias": renamed}
+    runworker("--threads=8")
+    assert errors_of(jobs) == {name: [] for name in jobs}
+    assert {job.status for job in jobs.values()} == {"SUCCESSFUL"}
+
+
+def test_an_earlier_dropped_or_rolled_back_enqueue_is_no_continuation(runworker):
+    jobs = {(task.name, how): task.enqueue(how) for task, how in continuing_tasks.FAIL}
+    runworker("--threads=8")
+    assert errors_of(jobs) == {name: [TaskTimeout] for name in jobs}
