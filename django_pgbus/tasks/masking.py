@@ -226,6 +226,8 @@ def secrets_in(body: Any, names: Collection[str] = (), readable: Collection[str]
 
 def _secret_parts(credential: Any) -> Any:
     """Of a dict such as `auth={"user_id": 1001, "key": ...}`, keep the long values. Short ones occur in any text."""
+    if isinstance(credential, str):
+        return credential
     if isinstance(credential, dict):
         return [text for text in strings_in(credential) if len(text) >= _MIN_NESTED_SECRET_LENGTH]
     if isinstance(credential, (list, tuple)):
@@ -245,9 +247,9 @@ def sensitive_items(
         visited_ids.update(parts_by_id)
         parts = parts_by_id.values()
         dicts = [part for part in parts if issubclass(type(part), dict)]
-        if any(key in names or is_credential(key, readable) for key in set().union(*dicts)):
+        if keys := {key for key in set().union(*dicts) if key in names or is_credential(key, readable)}:
             items = chain.from_iterable(part.items() for part in dicts)
-            yield from ((key, value) for key, value in items if _is_sensitive(key, value, names, readable))
+            yield from ((key, value) for key, value in items if key in keys and (key in names or not _is_flag(value)))
         values = []
         for part in parts:
             values += part.values() if issubclass(type(part), dict) else part

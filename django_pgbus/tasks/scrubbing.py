@@ -56,8 +56,9 @@ class Scrubber:
 
     def __call__(self, text: str) -> str:
         """Return the text with every secret masked."""
-        if not self._form_and_offset_by_piece:
-            return text
+        return self._mask(text) if self._form_and_offset_by_piece else text
+
+    def _mask(self, text: str) -> str:
         text = self._mask_verbatim(text)
         text = _URL_ENCODED.sub(self._mask_url, text)
         return self._mask_binary(text)
@@ -171,6 +172,8 @@ def strings_in(value: Any) -> Iterator[str]:
     pending = [value]
     while pending:
         match item := pending.pop():
+            case str():
+                yield item
             case dict():
                 pending += item.values()
             case list() | tuple() | set() | frozenset():
@@ -186,7 +189,7 @@ def strings_in(value: Any) -> Iterator[str]:
                 stored_text, _ = to_text(item)
                 yield from (stored_text, str(item), repr(item))
             case _:
-                yield item if isinstance(item, str) else str(item)
+                yield str(item)
 
 
 def _common_length(left: str, right: str) -> int:
@@ -249,24 +252,66 @@ _FRAGMENT_LENGTH: Final = 8  # A substring of a secret that is this long is mask
 _WORD: Final = re.compile(r"[^\W_]+")
 
 
+# The characters that `_forms()` neither escapes nor strips.
+_PLAIN_BYTES: Final = bytes(byte for byte in range(ord("!"), ord("~") + 1) if not _NEEDS_ESCAPING.match(chr(byte)))
+
+
+class _ShortTextScrubber(Scrubber):
+    """Masks as a Scrubber does, but indexes only the secrets that may occur in the text, or in a decoding of it."""
+
+    def __init__(self, secrets: list[str]) -> None:
+        is_plain = not "".join(secrets).encode("ascii", "backslashreplace").translate(None, _PLAIN_BYTES)
+        forms = secrets if is_plain else [form for secret in secrets for form in _forms(secret)]
+        self._short_forms = [form for form in forms if MIN_SECRET_LENGTH <= len(form) < _PIECE_LENGTH]
+        self._long_forms = [form for form in forms if len(form) >= _PIECE_LENGTH]
+        self._joined_long_forms = "".join(self._long_forms)
+
+    def __call__(self, text: str) -> str:
+        return self._mask(text)
+
+    def _spans(self, text: str) -> Iterator[tuple[int, int]]:
+        scrubber = Scrubber(())
+        for form in self._forms_like(text):
+            scrubber._index(form)
+        return scrubber._spans(text)
+
+    def _forms_like(self, text: str) -> list[str]:
+        """Return at least those forms of which the text has a piece."""
+        forms = [form for form in self._short_forms if form in text]
+        if len(text) < _PIECE_LENGTH:
+            return forms
+
+        # Wherever a piece lies in the text, it covers one of these blocks.
+        length = _PIECE_LENGTH // 2
+        blocks = {text[start : start + length] for start in range(0, len(text) - length + 1, length)}
+        if shared_blocks := [block for block in blocks if block in self._joined_long_forms]:
+            forms += [form for form in self._long_forms if any(block in form for block in shared_blocks)]
+        return forms
+
+
 def masked_key(key: str, secrets: Iterable[Any]) -> str:
     """Return `key` with secrets and fragments of secrets masked, ignoring case."""
-    return key_masker(secrets)(key)
+    return _key_masker(secrets, _ShortTextScrubber)(key)
 
 
 def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
-    """Return `masked_key()` for these secrets as a function, which indexes them only once."""
+    """Return `masked_key()` for these secrets as a function. It indexes them all, which pays off for many keys."""
+    return _key_masker(secrets, Scrubber)
+
+
+def _key_masker(secrets: Iterable[Any], scrubber_of: Callable[[list[str]], Scrubber]) -> Callable[[str], str]:
     values = list(strings_in(list(secrets)))
     if not values:
         return lambda key: key
-    lowercase_secrets = {_lowercase(value).strip() for value in values}
-    joined_secrets = "\x00".join(lowercase_secrets)  # One search covers them all. No key contains NUL.
-    return partial(_masked_key, lowercase_secrets, joined_secrets, Scrubber(values))
+    stripped = [value.strip() for value in values]
+    short_secrets = {_lowercase(value) for value in stripped if len(value) < _FRAGMENT_LENGTH}
+    joined_secrets = _lowercase("\x00".join(stripped))  # One search covers them all. No key contains NUL.
+    return partial(_masked_key, short_secrets, joined_secrets, scrubber_of(values))
 
 
-def _masked_key(lowercase_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
-    """Return `key` with its secrets masked. `key_masker()` prepares the other arguments."""
-    secret_indexes = _secret_indexes(_lowercase(key), lowercase_secrets, joined_secrets)
+def _masked_key(short_secrets: set[str], joined_secrets: str, scrub: Scrubber, key: str) -> str:
+    """Return `key` with its secrets masked. `_key_masker()` prepares the other arguments."""
+    secret_indexes = _secret_indexes(_lowercase(key), short_secrets, joined_secrets)
     if secret_indexes:
         parts = []
         for index, character in enumerate(key):
@@ -278,24 +323,26 @@ def _masked_key(lowercase_secrets: set[str], joined_secrets: str, scrub: Scrubbe
     return scrub(key)  # The key may still contain an encoded secret.
 
 
-def _secret_indexes(lowercase_key: str, lowercase_secrets: set[str], joined_secrets: str) -> set[int]:
+def _secret_indexes(lowercase_key: str, short_secrets: set[str], joined_secrets: str) -> set[int]:
     """Return the indexes of the key's characters that belong to a secret."""
     indexes: set[int] = set()
 
-    # Any fragment of a long secret is masked.
+    # Any fragment of a long secret is masked. A character is much quicker to search for, and rules many fragments out.
+    shared_characters = {character for character in set(lowercase_key) if character in joined_secrets}
     for start in range(len(lowercase_key) - _FRAGMENT_LENGTH + 1):
-        if lowercase_key[start : start + _FRAGMENT_LENGTH] in joined_secrets:
+        fragment = lowercase_key[start : start + _FRAGMENT_LENGTH]
+        if shared_characters.issuperset(fragment) and fragment in joined_secrets:
             indexes.update(range(start, start + _FRAGMENT_LENGTH))
 
     # A secret that is shorter than a fragment is masked wherever all of it appears.
     for length in range(MIN_SECRET_LENGTH, _FRAGMENT_LENGTH):
         for start in range(len(lowercase_key) - length + 1):
-            if lowercase_key[start : start + length] in lowercase_secrets:
+            if lowercase_key[start : start + length] in short_secrets:
                 indexes.update(range(start, start + length))
 
     # A very short secret is masked only where it is a whole word.
     for word in _WORD.finditer(lowercase_key):
-        if word[0] in lowercase_secrets:
+        if word[0] in short_secrets:
             indexes.update(range(word.start(), word.end()))
     return indexes
 
