@@ -100,6 +100,8 @@ class JobOptions(NamedTuple):
     sensitive: the parameters to mask because the job that enqueued this one passed a secret in them. "*" stands for all.
     successor_of: the id of the running job that enqueued this one for later, if both have the same uniqueness key.
     creator: the id of the running job that enqueued this member of a batch, or that created the batch of this callback.
+    waits_behind: the id of an older job of its `debounce` or `keep_last` key, until the claim that follows its wait.
+    expires_from: when such a wait ended, in seconds since 1970. `expires` counts from then.
     """
 
     max_attempts: int | None = None
@@ -110,14 +112,23 @@ class JobOptions(NamedTuple):
     sensitive: tuple[str, ...] = ()
     successor_of: int | None = None
     creator: int | None = None
+    waits_behind: int | None = None
+    expires_from: float | None = None
+
+    def first_due(self, enqueued_at: datetime) -> float:
+        """Return when a job with `expires` was first due, in seconds since 1970 by the database's clock."""
+        due_after_delay = enqueued_at.timestamp() + (self.due_in or 0.0)
+        return max(due_after_delay, self.due_at or 0.0)  # A `due_at` in the past counts from the enqueue.
+
+    def counts_from(self, enqueued_at: datetime) -> float:
+        """Return from when `expires` counts, in seconds since 1970 by the database's clock."""
+        return max(self.first_due(enqueued_at), self.expires_from or 0.0)
 
     def deadline(self, enqueued_at: datetime) -> float | None:
-        """Return when the job expires, in seconds since 1970 by the database's clock, or None if it never does."""
-        if self.expires is None:
+        """Return when the job expires, in seconds since 1970 by the database's clock, or None if it has no deadline."""
+        if self.expires is None or self.waits_behind:
             return None
-        due_after_delay = enqueued_at.timestamp() + (self.due_in or 0.0)
-        first_due = max(due_after_delay, self.due_at or 0.0)  # A `due_at` in the past counts from the enqueue.
-        return first_due + self.expires
+        return self.counts_from(enqueued_at) + self.expires
 
     def expires_at(self, enqueued_at: datetime) -> datetime | None:
         """Return the deadline in UTC, for display."""
@@ -180,19 +191,21 @@ def without_expiry(document: str) -> str:
     """
     Return a stored payload without the job's expiry.
 
-    `due_in` and `due_at` are dropped too, because they only say from when `expires` counts. The other options are kept.
+    The options that only say from when `expires` counts are dropped too. The others are kept.
     """
     member = _find_options(document)
     if "expires" not in member.options:
         return document
-    options = {name: value for name, value in member.options.items() if name not in {"expires", "due_in", "due_at"}}
+    dropped = {"expires", "due_in", "due_at", "waits_behind", "expires_from"}
+    options = {name: value for name, value in member.options.items() if name not in dropped}
     return member.replaced(document, options)
 
 
-def with_job_options(document: str, **options: float) -> str:
-    """Return a stored payload with these `JobOptions` added."""
+def with_job_options(document: str, **options: float | None) -> str:
+    """Return a stored payload with these `JobOptions` added. None removes an option."""
     member = _find_options(document)
-    return member.replaced(document, member.options | options)
+    changed = member.options | options
+    return member.replaced(document, {name: value for name, value in changed.items() if value is not None})
 
 
 def with_delay(document: str, delay: timedelta) -> str:

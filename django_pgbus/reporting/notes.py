@@ -13,6 +13,7 @@ from django_pgbus.insights.stats import empty_if_unreadable, usual_seconds
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import MAX_HOLDERS, RetryingKey
+from django_pgbus.limits.newest import stats as newest_stats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import notes_sql
@@ -100,6 +101,19 @@ def _fate_of_duplicates(key: BoundKey) -> str:
         return "It is unique, so its duplicates are being rejected with JobNotUnique."
     # The key is held only while a job runs, so a duplicate is enqueued and then parked.
     return "It is unique, so its duplicates wait for it."
+
+
+def workflow_wait_notes() -> list[str]:
+    """Return a note for each of the first jobs that wait for an older workflow of their key, which is not running."""
+    waits = empty_if_unreadable(lambda: {"waits": newest_stats.waits_for_workflows(MAX_EXAMINED_KEYS)}).get("waits", [])
+    notes = [
+        f"Job {wait.job} of {printable(wait.task)} waits for job {wait.workflow}, an older workflow with the same key "
+        f"that is sleeping or waiting. Run `pgbus show {wait.workflow}` to see for what."
+        for wait in waits[:MAX_NOTED_KEYS]
+    ]
+    if len(waits) > MAX_NOTED_KEYS:
+        notes.append(f"In total, at least {len(waits):,} keys have a job that waits for an older workflow.")
+    return notes
 
 
 @dataclass(frozen=True, slots=True)

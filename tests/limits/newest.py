@@ -11,6 +11,7 @@ from django_pgbus import (
     limits_concurrency,
     limits_rate,
     task,
+    workflows,
 )
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
@@ -81,6 +82,29 @@ def debounced_in_a_slot(key, value=None):
 @task(transactional=True)
 def debounced_and_kept(key, value=None):
     return value
+
+
+steps = []
+
+
+def publish(key, value):
+    workflows.step("build", lambda: steps.append(f"built {value}"))
+    workflows.sleep("settle", 60)
+    if value == "parent":
+        workflows.gather("child", [(kept_workflow, [key, "child"])])
+    workflows.step("announce", lambda: steps.append(f"announced {value}"))
+
+
+@keeps_last
+@task
+def kept_workflow(key, value):
+    publish(key, value)
+
+
+@debounces
+@task
+def debounced_workflow(key, value):
+    publish(key, value)
 
 
 def _each(*tasks):

@@ -1,6 +1,7 @@
 """With `debounce` or `keep_last`, the jobs of a key never overlap, and an older one never runs after a newer one."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from django.urls import reverse
@@ -21,7 +22,8 @@ from django_pgbus import (
 )
 from django_pgbus.compat import InvalidTask
 from django_pgbus.formats.payload import prepare
-from django_pgbus.limits.newest import reading, starting
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits.newest import reading, sql, starting
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.testing import enqueued, run_enqueued
@@ -34,14 +36,17 @@ from tests.limits.newest import (
     claim_and_pick_up,
     debounced,
     debounced_in_a_slot,
+    debounced_workflow,
     debounces,
     keeps_last,
     kept,
     kept_in_a_slot,
     kept_releasing,
+    kept_workflow,
     replaced_ids,
     start,
     start_next,
+    steps,
     twins,
     values,
 )
@@ -210,29 +215,6 @@ def test_scheduled_jobs_of_a_debounced_task_keep_their_order():
     assert values(raise_failures=False) == [1]
 
 
-steps = []
-
-
-def publish(key, value):
-    workflows.step("build", lambda: steps.append(f"built {value}"))
-    workflows.sleep("settle", 60)
-    if value == "parent":
-        workflows.gather("child", [(kept_workflow, [key, "child"])])
-    workflows.step("announce", lambda: steps.append(f"announced {value}"))
-
-
-@keeps_last
-@task
-def kept_workflow(key, value):
-    publish(key, value)
-
-
-@debounces
-@task
-def debounced_workflow(key, value):
-    publish(key, value)
-
-
 @pytest.mark.parametrize("declared", [kept_workflow, debounced_workflow])
 def test_a_workflow_with_a_stored_step_ends_before_the_newest_call_starts(declared):
     steps.clear()
@@ -370,6 +352,68 @@ def test_a_slow_merge_stops_before_the_leases_end(monkeypatch):
     for value in range(6):
         call(kept, value)
     assert values() == [3, 5]
+
+
+@pytest.fixture
+def rows_read(monkeypatch):
+    """Record how many jobs each read of some keys' pages has returned."""
+    counts = []
+    statement = sql.JOBS_OF_KEYS
+
+    def rows(**params):
+        found = statement.rows(**params)
+        counts.append(len(found))
+        return found
+
+    monkeypatch.setattr(sql, "JOBS_OF_KEYS", SimpleNamespace(rows=rows))
+    return counts
+
+
+def test_a_claim_reads_a_bounded_number_of_jobs_at_a_time_for_all_its_keys(rows_read, monkeypatch):
+    monkeypatch.setattr(reading, "PAGE_SIZE", 10)
+    monkeypatch.setattr(reading, "MAX_ROWS", 20)
+    monkeypatch.setattr(starting, "MAX_MERGE_SECONDS", 3600)
+    results = enqueue_many(kept, [([key, value], {}) for value in range(25) for key in range(6)])
+    taken = claim_and_pick_up(limit=6).taken
+    assert sorted(job.id for job in taken) == [int(result.id) for result in results[-6:]]
+    assert max(rows_read) == 20
+
+
+@both_rules
+def test_a_long_merge_pauses_and_keeps_its_claim(declared, monkeypatch):
+    monkeypatch.setattr(starting, "MAX_MERGE_SECONDS", 0)
+    *_, last = (call(declared, value) for value in range(reading.FIRST_PAGE_SIZE + 3))
+    other = call(declared, key="b")
+    paused = claim_and_pick_up(limit=1)
+    assert (paused.taken, len(replaced_ids())) == ([], reading.FIRST_PAGE_SIZE - 1)
+    assert [(job.id, job.attempts) for job in pick_up(paused.contested).taken] == [(last, 1)]
+    assert state(other) == "ready"
+
+
+@twins
+def test_the_test_helpers_finish_a_merge_that_pauses(declared, monkeypatch):
+    monkeypatch.setattr(starting, "MAX_MERGE_SECONDS", 0)
+    for value in range(20):
+        call(declared, value)
+    assert values() == [19]
+    assert_nothing_is_left()
+
+
+def test_jobs_that_cannot_merge_are_read_only_a_few_at_a_time(rows_read):
+    with Batch():
+        enqueue_many(kept, [(["a", value], {}) for value in range(20)])
+    assert values() == list(range(20))
+    assert max(rows_read) == reading.FIRST_PAGE_SIZE
+
+
+def test_a_child_behind_many_other_jobs_does_not_wait_for_its_workflow():
+    steps.clear()
+    call(kept_workflow, "parent")
+    run_enqueued()
+    for value in range(reading.FIRST_PAGE_SIZE):
+        workflows.chain(kept_workflow, afterwards.using(queue_name="mail")).enqueue("a", value)
+    run_enqueued(queues="default", include_delayed=True)
+    assert steps[:4] == ["built parent", "built child", "announced child", "announced parent"]
 
 
 @both_rules

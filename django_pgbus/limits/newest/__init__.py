@@ -14,9 +14,11 @@ job 4 runs instead, as the second attempt. Further calls can thus neither delay 
 
 A job that is scheduled for later takes no part until it is due.
 
-    reading.py    reads the unfinished jobs of keys
+    reading.py    reads the unfinished jobs of keys, and leads a merge through them page by page
     choosing.py   decides which jobs are replaced, and which must wait; runs no SQL
     replacing.py  archives the replaced jobs, and passes on what their successors inherit
+    expiring.py   keeps the wait for an older job from using up a job's `expires`
     starting.py   applies the rules to claimed jobs, and promotes the parked ones
     merging.py    merges debounced calls that no worker has claimed
+    stats.py      finds the jobs that wait for a workflow, for `status`
 """

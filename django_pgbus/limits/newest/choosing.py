@@ -50,7 +50,7 @@ class Chooser:
         """Return a merge for each job that replaces others."""
         waiting = [job for job in jobs if not job.row.is_running]
         first_claimed = next((job for job in waiting if job.id in self.claimed), None)
-        overtaken = [job for job in waiting if first_claimed and self._overtakes(first_claimed, job)]
+        overtaken = {job for job in waiting if first_claimed and self._overtakes(first_claimed, job)}
         waiting = [job for job in waiting if job not in overtaken]
 
         oldest = next((job for job in waiting if not job.is_debouncing), None) if self.keeps_place else None
@@ -62,7 +62,9 @@ class Chooser:
         # Go from the newest job to the oldest. Each is either replaced by a newer job, or kept with a merge of its own.
         merges: list[Merge] = []
         for job in reversed(waiting):
-            if job is not oldest:
+            if not self._can_merge(job):
+                candidates = []
+            elif job is not oldest:
                 candidates = merges
             elif job.id in self.claimed:
                 # Only the oldest kept job may take over the claim. A newer one would have to wait for that job anyway.
@@ -125,7 +127,8 @@ def _may_be_slower(job: Job, other: Job) -> bool:
 
 
 def _deadline(job: Job) -> float:
-    return job.options.deadline(job.row.enqueued_at) or math.inf
+    """Return the job's deadline as it was enqueued. A successor inherits what the wait for an older job has added."""
+    return job.options.first_due(job.row.enqueued_at) + (job.options.expires or math.inf)
 
 
 def _with_debounce_times(merge: Merge) -> Merge:

@@ -7,6 +7,7 @@ wait, and lets `cancel()` and the test helpers treat the calls as one job.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -15,19 +16,18 @@ from typing import Final
 from django_pgbus.jobs import constraints
 from django_pgbus.limits.newest import reading, sql
 from django_pgbus.limits.newest.choosing import Chooser
-from django_pgbus.limits.newest.reading import Key
+from django_pgbus.limits.newest.reading import Key, Page
 from django_pgbus.limits.newest.replacing import replace_older
 from django_pgbus.postgres.idle_transactions import atomically
-from django_pgbus.postgres.values import in_pages
 
 MAX_ROWS_PER_SWEEP: Final = 10_000  # the delayed jobs that one sweep reads
-KEYS_PER_TRANSACTION: Final = 100
+MAX_SWEEP_SECONDS: Final = 1.0
 _BEFORE_ALL_HASHES: Final = 1 - 2**63  # The lowest bigint cannot be written as a literal with a cast.
 
 
-def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
+def merge_keys(keys: Collection[Key], *, keeps_place: bool = True, seconds: float = math.inf) -> int:
     """
-    Merge the oldest jobs of these debounce keys, and return how many were replaced.
+    Merge the jobs of these debounce keys for about `seconds` at most, and return how many were replaced.
 
     With `keeps_place`, the oldest job whose debounce is over is spared, so that the key keeps its place in the queue.
 
@@ -35,20 +35,23 @@ def merge_page(keys: Collection[Key], *, keeps_place: bool = True) -> int:
     """
     chooser = Chooser(claimed=(), paused=set(), keeps_place=keeps_place)
     replaced_count = 0
-    for some_keys in in_pages(sorted(keys), KEYS_PER_TRANSACTION):
-        pages = {key: page for key, page in reading.pages_of(some_keys).items() if chooser.merges(page.jobs)}
-        if pages:
-            result = atomically(partial(replace_older, pages, chooser))
-            replaced_count += sum(len(merge.replaced) for merge in result.merges)
+
+    def merge(pages: dict[Key, Page]) -> set[Key]:
+        nonlocal replaced_count
+        pages = {key: page for key, page in pages.items() if chooser.merges(page.jobs)}
+        if not pages:
+            return set()
+        result = atomically(partial(replace_older, pages, chooser))
+        replaced_count += sum(len(merge.replaced) for merge in result.merges)
+        return result.keys
+
+    reading.merge_in_pages(keys, merge, seconds)
     return replaced_count
 
 
 def merge_into_last(stored_constraints: Iterable[str | None]) -> None:
     """Merge all waiting calls with the debounce keys of these jobs, even the oldest, so that one job is left of each."""
-    keys = _debounce_keys(stored_constraints)
-    # Each call merges one page of a key's jobs. If it has replaced many, more may follow on the next page.
-    while merge_page(keys, keeps_place=False) >= reading.PAGE_SIZE // 2:
-        pass
+    merge_keys(_debounce_keys(stored_constraints), keeps_place=False)
 
 
 def _debounce_keys(stored_constraints: Iterable[str | None]) -> set[Key]:
@@ -63,11 +66,12 @@ class CallSweep:
 
     def sweep(self) -> int:
         """
-        Merge a page of jobs for each of the next keys that has several calls, and return how many were replaced.
+        Merge the jobs of the next keys that have several calls, and return how many were replaced.
 
         Locks: messages, delayed, semaphore_slots, blocked_executions (all skipping), uniqueness_keys.
         """
         rows = sql.WAITING_CALLS.rows(after=self._after, limit=MAX_ROWS_PER_SWEEP)
         has_more = sum(row.jobs for row in rows) == MAX_ROWS_PER_SWEEP
         self._after = rows[-1].hash if has_more else _BEFORE_ALL_HASHES
-        return merge_page(_debounce_keys(row.constraints for row in rows if row.calls > 1))
+        keys = _debounce_keys(row.constraints for row in rows if row.calls > 1)
+        return merge_keys(keys, seconds=MAX_SWEEP_SECONDS)

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.formats import document
 from django_pgbus.formats.document import JobOptions
-from django_pgbus.jobs import constraints
+from django_pgbus.jobs import blocked_executions, constraints
 from django_pgbus.jobs.blocked_executions import Awaited
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest import sql
-from django_pgbus.postgres.values import numbers, texts
+from django_pgbus.postgres.values import in_pages, numbers, texts
 from django_pgbus.uniqueness.policy import BoundKey, keeping_last, while_executing
 
-PAGE_SIZE: Final = 500  # how many jobs of one key are read, and so replaced, at a time
+MAX_ROWS: Final = 2000  # the most jobs that are read, and so replaced, at a time
+# A key's first page is short, so that jobs which cannot merge are not read again and again. Pages grow while jobs merge.
+FIRST_PAGE_SIZE: Final = 8
+PAGE_GROWTH: Final = 8
+PAGE_SIZE: Final = 500  # the most jobs in one page
+MAX_PARKED_ROWS: Final = 10_000  # the parked jobs among which one statement looks for the tasks that share keys
 WAITS_FOR: Final = BoundDebounce.waits_for  # what a job waits for while it is parked behind an older job of its key
 
 
@@ -90,20 +96,64 @@ class Job:
 class Page:
     """The oldest unfinished jobs of a key, by ascending id, and its dead letters that no job has superseded yet."""
 
+    size: int  # the most jobs that it can have
     jobs: list[Job] = field(default_factory=list)
-    dead_ids: list[int] = field(default_factory=list)
+    died_at: dict[int, float] = field(default_factory=dict)  # by the id of each dead letter
 
     @property
     def is_full(self) -> bool:
         """Return whether the key may have more jobs."""
-        return len(self.jobs) >= PAGE_SIZE
+        return len(self.jobs) >= self.size
+
+    @property
+    def is_too_short(self) -> bool:
+        """Return whether a longer page may show more dead letters, or a child that its workflow must let go first."""
+        may_hide_child = self.is_full and any(job.row.has_children for job in self.jobs)
+        return self.size < PAGE_SIZE and (may_hide_child or len(self.died_at) >= self.size)
 
 
-def pages_of(keys: Sequence[Key]) -> dict[Key, Page]:
-    """Return a page for each key, with one statement."""
-    pages = {key: Page() for key in keys}
+def pages_of(keys: Iterable[Key], size: int = FIRST_PAGE_SIZE) -> Iterator[dict[Key, Page]]:
+    """Yield the first page of each key, for as many keys at a time as one statement may read."""
+    size = min(size, PAGE_SIZE)
+    for some_keys in in_pages(sorted(keys), MAX_ROWS // size):
+        pages = _read(some_keys, size)
+        too_short = {key for key, page in pages.items() if page.is_too_short}
+        yield {key: page for key, page in pages.items() if key not in too_short}
+        yield from pages_of(too_short, PAGE_SIZE)
+
+
+def pages_with_parked(awaited_keys: Sequence[str]) -> Iterator[Page]:
+    """Yield the first page of each key that has a job parked behind an older one, for one of `awaited_keys`."""
+    rows_per_key = min(blocked_executions.MAX_ROWS, MAX_PARKED_ROWS // len(awaited_keys))
+    parked = sql.PARKED_TASKS.rows(waits_for=WAITS_FOR, keys=texts(awaited_keys), limit=rows_per_key)
+    keys = {key for row in parked if (key := Key.of(row.task, constraints.parse_or_empty(row.constraints)))}
+    for pages in pages_of(keys):
+        yield from pages.values()
+
+
+def merge_in_pages(keys: Iterable[Key], merge: Callable[[dict[Key, Page]], set[Key]], seconds: float) -> set[Key]:
+    """
+    Pass the keys' pages to `merge`, which returns the keys that it has changed. Return the keys that are unfinished.
+
+    Each key gets one short page, whatever the time. Until `seconds` are over, a few keys at a time are then finished.
+    """
+    deadline = time.monotonic() + seconds
+    unfinished = [(list(keys), FIRST_PAGE_SIZE)]
+    while unfinished:
+        some_keys, size = unfinished.pop()
+        next_size = min(size * PAGE_GROWTH, PAGE_SIZE)
+        # Later calls arrive all the time, so a key is merged again only if its page was full.
+        with_more = [key for pages in pages_of(some_keys, size) for key in merge(pages) if pages[key].is_full]
+        unfinished += [(list(part), next_size) for part in in_pages(with_more, MAX_ROWS // next_size)]
+        if time.monotonic() >= deadline:
+            break
+    return {key for some_keys, _ in unfinished for key in some_keys}
+
+
+def _read(keys: Sequence[Key], size: int) -> dict[Key, Page]:
+    pages = {key: Page(size) for key in keys}
     rows = sql.JOBS_OF_KEYS.rows(
-        tasks=texts([key.task for key in keys]), keys=texts([json.dumps(key.key) for key in keys]), limit=PAGE_SIZE
+        tasks=texts([key.task for key in keys]), keys=texts([json.dumps(key.key) for key in keys]), limit=size
     )
     for row in sorted(rows, key=lambda row: row.id):
         key = keys[row.nth - 1]  # SQL counts from 1.
@@ -111,7 +161,7 @@ def pages_of(keys: Sequence[Key]) -> dict[Key, Page]:
         if Key.of(row.task, rules) != key:
             continue  # Two keys have the same hash, or only a newer worker can read the job.
         if row.place == "dead_letters":
-            pages[key].dead_ids.append(row.id)
+            pages[key].died_at[row.id] = row.died_at
         else:
             pages[key].jobs.append(Job(row, row.id, rules, document.options_in(row.payload)))
     return pages

@@ -19,10 +19,10 @@ from django_pgbus.formats import document
 from django_pgbus.jobs import blocked_executions, replaced
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict
-from django_pgbus.limits.newest import sql
+from django_pgbus.limits.newest import expiring, sql
 from django_pgbus.limits.newest.choosing import Chooser, Merge
-from django_pgbus.limits.newest.reading import WAITS_FOR, Job, Key, Page, key_while_running
-from django_pgbus.postgres.values import texts
+from django_pgbus.limits.newest.reading import PAGE_SIZE, WAITS_FOR, Job, Key, Page, key_while_running
+from django_pgbus.postgres.values import in_pages, texts
 from django_pgbus.uniqueness.policy import keeping_last
 
 T = TypeVar("T")
@@ -113,11 +113,15 @@ def _lock(jobs: Sequence[Job]) -> set[int]:
 
 def _inherit(merges: Sequence[Merge]) -> None:
     """
-    Give each successor its new debounce times, and the attempts and errors of the merged job that has failed most.
+    Give each successor its new debounce times and expiry, and the attempts and errors of the job that has failed most.
 
     Otherwise each new call would restart the count, and a task that always fails might never run out of attempts.
     """
-    heirs = [merge for merge in merges if merge.debounce or any(job.row.errors for job in merge.replaced)]
+    heirs = [
+        merge
+        for merge in merges
+        if merge.debounce or merge.successor.options.expires or any(job.row.errors for job in merge.replaced)
+    ]
     for place, of_place in _by_place(heirs, lambda merge: merge.successor).items():
         ids, attempts, errors, constraints, payloads, due_by = zip(*map(_inheritance, of_place), strict=True)
         sql.INHERIT[place].execute(
@@ -134,13 +138,15 @@ def _inheritance(merge: Merge) -> tuple[int, int, str | None, str | None, str | 
     """Return the successor's id, attempts to add, errors, constraints, payload and latest due time. None keeps a value."""
     successor = merge.successor
     failed = max((successor, *merge.replaced), key=lambda job: (job.attempts, bool(job.row.errors)))
-    constraints, payload, due_by = successor.row.constraints, None, None
+    constraints, due_by = successor.row.constraints, None
+    options = expiring.inherited_options(successor, merge.replaced, merge.claimed)
     if debounce := merge.debounce:
         constraints = successor.rules.changed(lambda rule: debounce if rule is successor.debounce else rule).text()
         if successor.is_debouncing:
             due_by = successor.enqueued_at + debounce.due_in
             if successor.options.expires is not None:  # The expiry counts from the due time.
-                payload = document.with_job_options(successor.row.payload, due_in=max(0.0, debounce.due_in))
+                options["due_in"] = max(0.0, debounce.due_in)
+    payload = document.with_job_options(successor.row.payload, **options) if options else None
     return successor.id, failed.attempts - successor.attempts, failed.row.errors, constraints, payload, due_by
 
 
@@ -168,7 +174,8 @@ def _pass_claims(successors: Mapping[Job, Job]) -> dict[int, Any]:
 def _archive(merges: Sequence[Merge]) -> None:
     notes = {job: replaced.note(merge.successor.id) for merge in merges for job in merge.replaced}
     for place, jobs in _by_place(notes, lambda job: job).items():
-        sql.ARCHIVE[place].execute(ids=[job.id for job in jobs], notes=texts([notes[job] for job in jobs]))
+        for some in in_pages(jobs, PAGE_SIZE):  # The statement searches all ids for each job's note.
+            sql.ARCHIVE[place].execute(ids=[job.id for job in some], notes=texts([notes[job] for job in some]))
     # This frees the slots and reservations that were not passed on. It enqueues no `on_failure` task.
     end(
         EndedJob(job.id, "discarded", constrained=True, parked_for=job.row.waits_for if job.row.awaited_key else "")

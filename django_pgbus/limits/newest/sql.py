@@ -33,6 +33,8 @@ def _oldest_in(place: str, condition: str, **columns: str) -> str:
         "waits_for": "''",
         "awaited_key": "''",
         "claimed_at": "NULL::bigint",
+        "ready_at": "NULL::float8",
+        "died_at": "NULL::float8",
         "is_leased": "false",
         "is_running": "false",
         "is_suspect": "false",
@@ -55,6 +57,7 @@ _READY_OR_RUNNING = _oldest_in(
     "messages",
     f"NOT {_IS_RELEASED}",
     claimed_at="CASE WHEN leased_until IS NOT NULL THEN (extract(epoch FROM claimed_at) * 1000000)::bigint END",
+    ready_at="extract(epoch FROM ready_at)::float8",
     is_leased="leased_until IS NOT NULL",
     is_running=f"leased_until IS NOT NULL AND {_HOLDS_KEY}",
     is_suspect="suspect",
@@ -70,13 +73,17 @@ _PARKED = _oldest_in(
     awaited_key="key",
     is_suspect="suspect",
 )
-_DEAD = _oldest_in("dead_letters", "superseded_by IS NULL")
+_DEAD = _oldest_in("dead_letters", "superseded_by IS NULL", died_at="extract(epoch FROM died_at)::float8")
+
+# The index has a hash of each job's task and key, so this computes the same hash. For that, `keys` must be JSON strings, as
+# in the stored rules, and the task must be '' for a debounce key.
+_WANTED = """(
+    SELECT nth, hashtextextended(key, hashtextextended(task, 0)) AS hash
+    FROM unnest((SELECT %(tasks)s::text[]), (SELECT %(keys)s::text[])) WITH ORDINALITY AS given (task, key, nth)
+) AS wanted"""
 
 # Read the oldest unfinished jobs of each key, and its dead letters that no job has superseded yet. Reading all tables in
 # one statement ensures that a job which is moving between them is found exactly once.
-#
-# The index has a hash of each job's task and key, so `wanted` computes the same hash. For that, `keys` must be JSON strings,
-# as in the stored rules, and the task must be '' for a debounce key.
 #
 # A job that `has_steps` is never replaced, because its work would stay half done. One that `has_children` may be waiting for
 # a newer job of its own key, which then must not wait for it in turn.
@@ -85,15 +92,39 @@ JOBS_OF_KEYS = Statement(
     SELECT wanted.nth, job.*, extract(epoch FROM statement_timestamp())::float8 AS now,
            EXISTS ({_STEPS} OFFSET 0) AS has_steps,
            EXISTS ({_STEPS} AND (step.batch_id IS NOT NULL) IS TRUE OFFSET 0) AS has_children
-    FROM (
-        SELECT nth, hashtextextended(key, hashtextextended(task, 0)) AS hash
-        FROM unnest((SELECT %(tasks)s::text[]), (SELECT %(keys)s::text[])) WITH ORDINALITY AS given (task, key, nth)
-    ) AS wanted
+    FROM {_WANTED}
     CROSS JOIN LATERAL (
         (SELECT * FROM ({_READY_OR_RUNNING} UNION ALL {_DELAYED} UNION ALL {_PARKED}) AS unfinished
          ORDER BY id LIMIT (SELECT %(limit)s::int))
         UNION ALL {_DEAD}
     ) AS job
+    """
+)
+
+_ENDED = "SELECT id, task, constraints, outcome, attempts, started_at, finished_at FROM pgbus_archive"
+
+# Find the jobs of these keys that have run, and have ended after `since`. The archive has no index on the key, so this reads
+# only the `limit` jobs on either side of a claim. The jobs that the claim has replaced thus hide no earlier run.
+#
+# `began_at` is 0 unless the job has succeeded at its first attempt, because `started_at` is that of the last.
+ENDED_RUNS = Statement(
+    sql=f"""
+    SELECT id, task, constraints::text, extract(epoch FROM finished_at)::float8 AS ended_at,
+           CASE WHEN outcome = 'succeeded' AND attempts <= 1 THEN extract(epoch FROM started_at)::float8
+                ELSE 0 END AS began_at
+    FROM (
+        ({_ENDED}
+         WHERE finished_at > to_timestamp(%(since)s::float8) AND finished_at <= to_timestamp(%(claimed_at)s::float8)
+         ORDER BY finished_at DESC LIMIT (SELECT %(limit)s::int))
+        UNION ALL
+        ({_ENDED}
+         WHERE finished_at > to_timestamp(%(claimed_at)s::float8)
+         ORDER BY finished_at LIMIT (SELECT %(limit)s::int))
+    ) AS job
+    WHERE started_at IS NOT NULL
+      AND (outcome = 'succeeded' OR attempts > 0)
+      AND {NEWEST_WINS}
+      AND {NEWEST_KEY} = ANY (ARRAY(SELECT hash FROM {_WANTED}))
     """
 )
 
@@ -266,6 +297,18 @@ def _archive_from(place: str) -> Statement:
 INHERIT = {place: _inherit_in(place) for place in PLACES}
 TAKE_CLAIM = {place: _take_claim_from(place) for place in PLACES}
 ARCHIVE = {place: _archive_from(place) for place in PLACES}
+
+SET_PAYLOADS = Statement(
+    sql="""
+    UPDATE pgbus_messages AS job
+    SET payload = (%(payloads)s::text[])[array_position(%(ids)s::bigint[], job.id)]::json
+    WHERE job.id = ANY (ARRAY(
+        SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) ORDER BY id FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
 
 # Give each job in `ids` the slot of the job in `claimed_ids`, if that is a slot of its own concurrency key and it has none.
 PASS_SLOTS = Statement(

@@ -4,13 +4,13 @@ Decide which claimed job of a `debounce` or `keep_last` key may go on to its lim
 To merge a key's jobs is to replace the older ones with a newer one, their successor. A successor can take over the claim of
 a job that it replaces. This precedes all other checks of a claim, so that they see the successor.
 
-A key's jobs are read in pages, oldest first. If a key has only the claimed job, that takes one statement.
+A key's jobs are read in pages, oldest first. If a key has only the claimed job, that takes one statement, and
+one more if the job has `expires`.
 """
 
 from __future__ import annotations
 
-import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -25,7 +25,7 @@ from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
 from django_pgbus.limits import parking
 from django_pgbus.limits.debounce.policy import BoundDebounce
-from django_pgbus.limits.newest import reading, sql
+from django_pgbus.limits.newest import expiring, reading, sql
 from django_pgbus.limits.newest.choosing import Chooser, ahead_of
 from django_pgbus.limits.newest.reading import WAITS_FOR, Job, Key, Page, key_while_running
 from django_pgbus.limits.newest.replacing import Replaced, replace_older
@@ -33,11 +33,12 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.postgres.timeouts import all_or_each
-from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 
-# Merging stops after this share of a lease. It occupies the consumer thread, which must send the heartbeat if the
-# heartbeat's own thread cannot get a connection. A longer merge could then let leases expire.
+# Merging occupies the consumer thread, which claims for all queues. So it pauses after this long, and the jobs with more to
+# merge count as contested: the worker keeps their claims, and soon tries again.
+MAX_MERGE_SECONDS: Final = 0.5
+# Such a job keeps a thread from other jobs. At this share of a lease after its claim, it runs although newer jobs are left.
 MAX_LEASE_SHARE: Final = 0.25
 # A newer job cannot replace a claimed one while it is locked, for example by another worker's claim. The claimed job waits
 # for that lock until this long after its claim, and then runs without being replaced.
@@ -56,19 +57,16 @@ def choose_among_claimed(deliveries: Sequence[Delivery]) -> PickedUp:
     if not claims.key_by_job:
         return claims.picked
 
-    deadline = time.monotonic() + get_settings().VISIBILITY_TIMEOUT * MAX_LEASE_SHARE
-    pages: dict[Key, Page] = {}
-    changed = claims.keys()
-    while changed:
-        fresh = reading.pages_of(sorted(changed))
-        is_first = not pages
-        # Later calls arrive all the time, so a key is merged again only if its last page was full.
-        to_merge = {key: page for key, page in fresh.items() if is_first or pages[key].is_full}
-        pages |= fresh
-        changed = claims.merge(to_merge) if is_first or time.monotonic() < deadline else set()
-
-    claims.park_or_pass(pages)
+    seconds = min(MAX_MERGE_SECONDS, _max_seconds_since_claim())
+    unfinished = reading.merge_in_pages(claims.keys(), claims.merge_or_decide, seconds)
+    for pages in reading.pages_of(claims.keys()):
+        claims.decide(pages, unfinished)
+    claims.store_decisions()
     return claims.picked
+
+
+def _max_seconds_since_claim() -> float:
+    return get_settings().VISIBILITY_TIMEOUT * MAX_LEASE_SHARE
 
 
 class _Claims:
@@ -79,12 +77,21 @@ class _Claims:
         self.key_by_job = {
             job: key for job in deliveries if (key := Key.of(job.task, constraints.parse_or_empty(job.constraints)))
         }
+        self._awaited: dict[Delivery, Bound] = {}  # the jobs to park
+        self._new_payloads: dict[Delivery, str] = {}
+        self._newer_by_dead_id: dict[int, int] = {}
 
     def keys(self) -> set[Key]:
         """Return the keys of the jobs."""
         return set(self.key_by_job.values())
 
-    def merge(self, pages: Mapping[Key, Page]) -> set[Key]:
+    def merge_or_decide(self, pages: Mapping[Key, Page]) -> set[Key]:
+        """Merge the pages, and decide about the jobs of the unchanged ones. Return the keys that must be read again."""
+        changed = self._merge(pages)
+        self.decide({key: page for key, page in pages.items() if key not in changed})
+        return changed
+
+    def _merge(self, pages: Mapping[Key, Page]) -> set[Key]:
         """Replace the jobs of these pages, and return the keys that have changed and still have a claimed job."""
         # A job counts as claimed only under this worker's own claim, which may have been lost meanwhile.
         own = {(job.id, job.delivery, job.claimed_at) for job in self.key_by_job}
@@ -96,7 +103,7 @@ class _Claims:
 
         def may_postpone(page: Page) -> bool:
             first = next(job for job in page.jobs if not job.row.is_running)
-            return first.id in claimed and first.row.now - first.row.claimed_at / 1e6 < MAX_LOCK_WAIT_SECONDS
+            return first.id in claimed and _seconds_since_claim(first) < MAX_LOCK_WAIT_SECONDS
 
         # The merge may delete the rows of claimed jobs, which the heartbeat would report as lost leases. So mark all these
         # jobs as ended for now, and afterwards unmark those that this worker still has.
@@ -129,39 +136,60 @@ class _Claims:
                 self.picked.successors.append(successor)
                 self.key_by_job[successor] = key
 
-    def park_or_pass(self, pages: Mapping[Key, Page]) -> None:
-        """Park the jobs that must wait for another of their key, and mark the dead letters that the others supersede."""
-        awaited: dict[Delivery, Bound] = {}
-        newer_by_dead_id: dict[int, int] = {}
-        for delivery, key in self.key_by_job.items():
+    def decide(self, pages: Mapping[Key, Page], unfinished: Collection[Key] = ()) -> None:
+        """Decide which claimed jobs of these keys go on, and which must wait. `unfinished` keys have more to merge."""
+        can_expire: list[tuple[Delivery, Key, Job, Job | None]] = []
+        for delivery, key in [(delivery, key) for delivery, key in self.key_by_job.items() if key in pages]:
+            del self.key_by_job[delivery]
             page = pages[key]
             job = next((job for job in page.jobs if job.id == delivery.id), None)
             if job is None and page.is_full:  # All jobs of the page are older.
-                awaited[delivery] = _wait_for_older(key)
-            elif job is None or _identity(job) != delivery.token:
+                self._awaited[delivery] = _wait_for_older(key)
+                if payload := expiring.payload_far_behind(delivery, page.jobs[0]):
+                    self._new_payloads[delivery] = payload
+                continue
+            if job is None or _identity(job) != delivery.token:
                 continue  # This worker has lost the claim. It finds that out when it tries to take the job's key.
-            elif ahead := ahead_of(job, page.jobs):
-                # If the job ahead is running with this job's uniqueness key, wait for that key like any unique job.
-                own_key = key_while_running(job.rules)
-                holds_own_key = ahead.row.is_running and key_while_running(ahead.rules) == own_key
-                awaited[delivery] = own_key if own_key and holds_own_key else _wait_for_older(key)
+
+            if ahead := ahead_of(job, page.jobs):
+                self._awaited[delivery] = _wait_behind(ahead, job, key)
+            elif key in unfinished and self._may_merge_on(delivery, job):
+                self.picked.contested.append(delivery)
             else:
                 # The job may go on. If it has just replaced older jobs, its row now has their attempts and errors.
                 delivery.attempts, delivery.errors = job.row.attempts, job.row.errors
-                newer_by_dead_id |= {id: job.id for id in page.dead_ids if id < job.id}
+                self._newer_by_dead_id |= {id: job.id for id in page.died_at if id < job.id}
+            if job.options.expires is not None:
+                can_expire.append((delivery, key, job, ahead))
 
-        if awaited:
-            self._park(awaited)
-        if newer_by_dead_id:
-            retrying(
-                lambda: sql.MARK_SUPERSEDED.execute(
-                    ids=list(newer_by_dead_id), newer_ids=list(newer_by_dead_id.values())
-                )
-            )
+        if can_expire:
+            runs = expiring.ended_runs({job: key for _, key, job, _ in can_expire}, pages)
+            for delivery, key, job, ahead in can_expire:
+                self._set_payload(delivery, job, expiring.payload_at_claim(job, ahead, runs[key]))
+
+    def _may_merge_on(self, delivery: Delivery, job: Job) -> bool:
+        return delivery in self.picked.successors and _seconds_since_claim(job) < _max_seconds_since_claim()
+
+    def _set_payload(self, delivery: Delivery, job: Job, payload: str) -> None:
+        if payload != job.row.payload:
+            self._new_payloads[delivery] = payload
+        if payload != delivery.payload:
+            delivery.payload = payload
+            delivery.too_late = False  # A rate limit may have judged the job by its former deadline.
+
+    def store_decisions(self) -> None:
+        """Park the jobs that must wait for another of their key, and mark the dead letters that the others supersede."""
+        if payloads := {job.id: payload for job, payload in self._new_payloads.items() if job not in self._awaited}:
+            retrying(lambda: expiring.store(payloads))
+        if self._awaited:
+            self._park(self._awaited)
+        if newer := self._newer_by_dead_id:
+            retrying(lambda: sql.MARK_SUPERSEDED.execute(ids=list(newer), newer_ids=list(newer.values())))
 
     def _park(self, awaited: Mapping[Delivery, Bound]) -> None:
         def transition(jobs: Sequence[Delivery], lock_timeout: str | None) -> set[Delivery]:
             leased = lock_leased(jobs, lock_timeout)
+            expiring.store({job.id: self._new_payloads[job] for job in leased if job in self._new_payloads})
             limits = {job: constraints.parse_or_empty(job.constraints).get(BoundLimit) for job in leased}
             results = parking.park([ParkRequest(job, awaited[job], limits[job]) for job in leased])
             end(result.as_ended(id) for id, result in results.items())  # This frees a key that was reserved for a job.
@@ -183,6 +211,19 @@ class _Claims:
 
 def _identity(job: Job) -> tuple[int, int, int | None]:
     return job.id, job.row.delivery, job.row.claimed_at
+
+
+def _seconds_since_claim(job: Job) -> float:
+    return float(job.row.now - job.row.claimed_at / 1e6)
+
+
+def _wait_behind(ahead: Job, job: Job, key: Key) -> Bound:
+    """Return the rule to park a job for. If `ahead` runs with the job's uniqueness key, it waits like any unique job."""
+    own_key = key_while_running(job.rules)
+    holds_own_key = ahead.row.is_running and key_while_running(ahead.rules) == own_key
+    # The wait for a uniqueness key turns into one for a slot without a claim, which must restart the job's `expires`.
+    needs_claim_before_slot = job.options.expires is not None and job.rules.get(BoundLimit)
+    return own_key if own_key and holds_own_key and not needs_claim_before_slot else _wait_for_older(key)
 
 
 def _wait_for_older(key: Key) -> Bound:
@@ -214,13 +255,8 @@ def promote(awaited_keys: Sequence[str]) -> int:
 
     Pass one of `blocked_executions.pages_of_keys()`. Locks: blocked_executions (skipping).
     """
-    parked = sql.PARKED_TASKS.rows(waits_for=WAITS_FOR, keys=texts(awaited_keys), limit=blocked_executions.MAX_ROWS)
-    keys = {key for row in parked if (key := Key.of(row.task, constraints.parse_or_empty(row.constraints)))}
-    if not keys:
-        return 0
-
     next_jobs = set()
-    for page in reading.pages_of(sorted(keys)).values():
+    for page in reading.pages_with_parked(awaited_keys):
         free_jobs = (job for job in page.jobs if job.row.waits_for == WAITS_FOR and not ahead_of(job, page.jobs))
         if job := next(free_jobs, None):
             next_jobs.add((job.id, job.row.version))

@@ -27,7 +27,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.notes import long_job_notes, retry_notes
+from django_pgbus.reporting.notes import long_job_notes, retry_notes, workflow_wait_notes
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.streams import is_followed, status_of
 from django_pgbus.streams import stats as stream_stats
@@ -106,6 +106,7 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
         notes += long_job_notes()
     if report.parked:
         notes += retry_notes()
+        notes += workflow_wait_notes()
     notes += report.notes
 
     # If the database refuses one of these reads, as for a missing privilege, the rest of the status is still shown.
