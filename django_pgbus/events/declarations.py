@@ -15,11 +15,12 @@ from django_pgbus.events import sql
 from django_pgbus.events.handlers import Handler, handler_at, handler_named, handlers, loaded_handler_at
 from django_pgbus.events.topics import matches
 from django_pgbus.exceptions import InvalidTopic
-from django_pgbus.releases import known
+from django_pgbus.releases import known, lookalikes
 from django_pgbus.releases.kinds import Declaration, Kind, Renaming, Terms
 from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
+MAX_SEARCHED: Final = 250_000  # the copies or claims of each table that are searched for those of a lost handler
 
 # When `_own_name_of()` looks for another release's handler, it may import a module, which registers all handlers in it. They
 # are listed here by path and left out of this release, because the module may be a stale file from before a rollback.
@@ -127,6 +128,17 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
     return {("module", module, *patterns), *(("function", function, pattern) for pattern in patterns)}
 
 
+def _work(old: str, new: str) -> str:
+    view = known.view()
+    names = lookalikes.all_names(view, HANDLERS.name, old)
+    declared = (release.declared(HANDLERS.name) for release in view.releases)
+    has_claims = any(one[name].terms["idempotent"] for one in declared for name in names & one.keys())
+    search = sql.WORK_OF_HANDLER.row(handlers=sorted(names), has_claims=has_claims, limit=MAX_SEARCHED)
+    if search.is_found:
+        return "has waiting jobs, dead letters or claims"
+    return "may have jobs or claims, of which there are too many to search" if search.is_cut_short else ""
+
+
 HANDLERS: Final[Kind] = Kind(
     name="handler",
     declared=_declared,
@@ -138,7 +150,7 @@ HANDLERS: Final[Kind] = Kind(
     # Say a handler's app is renamed, `migrate` warns of it, and only then is an alias added. This still counts as a rename
     # if no worker has run the release without the alias, because until then no event claim is stored under the new name.
     allows_late_alias=True,
-    renaming=Renaming(active=_subscribed, traits=_traits, option=lambda name: f'name="{name}"'),
+    renaming=Renaming(active=_subscribed, traits=_traits, work=_work, option=lambda name: f'name="{name}"'),
 )
 KINDS: Final = (HANDLERS,)
 # A handler can declare a limit, so `tasks/rules.py` also looks for a job's rules under this kind, and with this function.

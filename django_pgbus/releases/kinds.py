@@ -29,11 +29,16 @@ class Renaming:
 
     active: reads the declarations whose work a new one could repeat, by name, whichever service they belong to.
     traits: takes a name and its declaration. Two declarations look alike if they share one of the returned values.
+    differs: takes one of `active` and a new name, and returns whether they are unlike in spite of their traits.
+    work: takes an old and a new name. It returns what the old one has that could be repeated or lost, as in "has handled
+        entries", or "" if it has nothing.
     option: takes an old name, and returns the option with which a declaration keeps it.
     """
 
     active: Callable[[], Mapping[str, Declaration]]
     traits: Callable[[str, Declaration], set[tuple[str, ...]]]
+    differs: Callable[[Declaration, str], bool] = lambda old, new: False
+    work: Callable[[str, str], str]
     option: Callable[[str], str]
 
 

@@ -283,13 +283,28 @@ FIND = Statement(
     """
 )
 
-# Lists those of the named schedules that @recurring declares, and that no sweep has marked as removed.
+# Lists those of the named schedules that @recurring has declared. `migrate` runs this before it applies migrations.
 IN_CODE = Statement(
     sql="""
-    SELECT name
+    SELECT name, payload, last_job_id, history::text AS history, removed_at IS NOT NULL AS is_removed
     FROM pgbus_schedules
-    WHERE name = ANY (%(names)s::text[]) AND declared_by IS NOT NULL AND removed_at IS NULL
+    WHERE name = ANY (%(names)s::text[]) AND declared_by IS NOT NULL
     """
+)
+
+# Whether one of these jobs is unfinished or a dead letter. `migrate` runs this before it applies migrations.
+HAS_OPEN_JOB = Statement(
+    sql="""
+    SELECT EXISTS (SELECT FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]))
+        OR EXISTS (SELECT FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[]))
+        OR EXISTS (SELECT FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[]))
+        OR EXISTS (SELECT FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])) AS has_open_job
+    """
+)
+
+# Give a schedule another name. It keeps its next slot, its pause and its history.
+RENAME = Statement(
+    sql="UPDATE pgbus_schedules SET name = %(new)s::text WHERE name = %(old)s::text", locks=("schedules",)
 )
 
 LOCK = Statement(

@@ -86,12 +86,27 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
     return {(name.partition("/")[0], declaration.terms["handler"])}
 
 
+def _work(old: str, new: str) -> str:
+    stream, _, group = old.partition("/")
+    progress = group_sql.PROGRESS_OF_GROUP.row(stream=stream, name=group)
+    if progress is None or not progress.claimed:
+        return ""
+    starts_at_end = any(consumer.name == new and consumer.start == "end" for consumer in list(consumers.values()))
+    if starts_at_end and progress.has_log:
+        last_passed = group_sql.LAST_APPENDED_AT.of(progress.stream_id).row(upto=progress.claimed)
+        if last_passed and last_passed.appended_at < progress.created_at:  # The group is still where it started.
+            return ""
+    return "has handled entries"
+
+
 def _option(name: str) -> str:
     return f"group={json.dumps(name.partition('/')[2], ensure_ascii=False)}"
 
 
 GROUPS: Final = Kind(
-    name="group", declared=_declared_groups, renaming=Renaming(active=_stored_groups, traits=_traits, option=_option)
+    name="group",
+    declared=_declared_groups,
+    renaming=Renaming(active=_stored_groups, traits=_traits, work=_work, option=_option),
 )
 STREAMS: Final = Kind(name="stream", declared=_declared_streams)
 STREAMS_WITHOUT_RETENTION: Final = Kind(name="stream without retention", declared=_streams_without_retention)

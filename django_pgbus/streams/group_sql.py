@@ -124,6 +124,31 @@ HANDLERS_OF_GROUPS = Statement(
     """
 )
 
+# Reads how far a group has come. `migrate` runs this before it applies migrations.
+PROGRESS_OF_GROUP = Statement(
+    sql="""
+    SELECT groups.stream_id, groups.created_at, cursors.claimed,
+           to_regclass('pgbus_stream_' || groups.stream_id) IS NOT NULL AS has_log
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
+    JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
+    WHERE streams.name = %(stream)s::text AND groups.name = %(name)s::text
+    """
+)
+
+# Reads when the last entry up to the position `upto` was appended.
+LAST_APPENDED_AT = LogStatement(
+    sql="SELECT appended_at FROM pgbus_stream_0 WHERE position <= %(upto)s::bigint ORDER BY position DESC LIMIT 1"
+)
+
+# Gives a group another name. It keeps its position, its pause and its failed entries.
+RENAME_GROUP = Statement(
+    sql="""
+    UPDATE pgbus_stream_groups SET name = %(new)s::text WHERE stream_id = %(stream)s::bigint AND name = %(old)s::text
+    """,
+    locks=("stream_groups",),
+)
+
 # Lists the groups that no worker has run, and that `migrate` last declared at least `age` ago.
 AWAITED_GROUPS = Statement(
     sql="""

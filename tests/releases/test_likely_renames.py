@@ -1,19 +1,20 @@
-"""A handler, a consumer group or a schedule that seems to have been renamed does not start under its new name."""
+"""A handler, a consumer group or a schedule that seems to have been renamed repeats no work, and loses none."""
 
 from __future__ import annotations
 
 import re
 import sys
 from dataclasses import dataclass
+from datetime import timedelta
 from unittest import mock
 
 import pytest
 from django.core.management import CommandError, call_command
 
-from django_pgbus import Stream, apps, publish
-from django_pgbus.events import subscriptions
+from django_pgbus import Stream, apps, publish, run_schedule
+from django_pgbus.events import declarations, subscriptions
 from django_pgbus.events.reconciling import reconcile
-from django_pgbus.models import ConsumerGroup, Message, Release, Schedule, Subscription
+from django_pgbus.models import ConsumerGroup, Message, ProcessedEvent, Release, Schedule, ScheduleVersion, Subscription
 from django_pgbus.postgres.sql import MARK_TEST_DATABASE
 from django_pgbus.releases import known, lookalikes
 from django_pgbus.releases.needs import Need
@@ -23,6 +24,7 @@ from django_pgbus.tasks.lookup import find_task
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.events.examples import a_handler, seen
 from tests.support import stored
+from tests.support.sessions import execute
 from tests.support.texts import replaced
 
 # `OPTION` marks the place for the option that keeps the old name.
@@ -98,6 +100,22 @@ def refusal(app, code):
     return str(raised.value)
 
 
+def make_work():
+    """Give whichever of the handler, the group and the schedule is deployed a waiting job or a handled entry."""
+    publish("a")
+    if ConsumerGroup.objects.exists():
+        Stream("ledger").append(1)
+        consume_stream("ledger")
+    for row in Schedule.objects.all():
+        run_schedule(row.name)
+
+
+def stop_with_work(app, rename):
+    worker = app.deploy(rename.old)
+    make_work()
+    stored.stop_workers(worker)
+
+
 def option_in(text):
     return re.search(r'(name|group)="[^"]+"', text)[0]
 
@@ -132,7 +150,7 @@ def test_a_new_one_starts_once_the_setting_lists_the_old_name(app, rename, setti
 
 @each_rename
 def test_a_worker_skips_only_the_rename_and_status_names_it(app, rename):
-    stored.stop_workers(app.deploy(rename.old))
+    stop_with_work(app, rename)
     for _restart in range(2):
         worker = app.start(rename.new(beside=BYSTANDERS))
         stored.let_pass(2 * known.GRACE)
@@ -154,7 +172,7 @@ def test_a_worker_skips_only_the_rename_and_status_names_it(app, rename):
 
 @each_rename
 def test_a_rollback_ends_the_report(app, rename):
-    stored.stop_workers(app.deploy(rename.old))
+    stop_with_work(app, rename)
     stored.stop_workers(app.start(rename.new()))
     app.deploy(rename.old)
     assert not reported()
@@ -278,6 +296,164 @@ def test_a_group_that_keeps_its_name_goes_on_where_it_stopped(app):
     app.deploy(rename.new(option_in(refusal(app, rename.new()))))
     consume_stream("ledger")
     assert seen == [1, 2]
+
+
+def stop(worker):
+    stored.stop_workers(worker)
+    ScheduleVersion.objects.update(expires_at=known.view().now - timedelta(hours=1))
+
+
+@each_rename
+@pytest.mark.parametrize("migrates", [True, False], ids=["migrate", "only a worker"])
+def test_a_rename_without_work_or_worker_takes_over_and_is_never_refused(app, rename, migrates):
+    stop(app.deploy(rename.old))
+    if migrates:
+        assert re.search(f"Warning.*{rename.new_name}.*{rename.old_name}", app.migrate(rename.new()))
+    for code, name in [(rename.new(), rename.new_name), (rename.old, rename.old_name)] * 2:
+        if migrates:
+            assert "Warning" not in app.migrate(code)
+        worker = app.start(code)
+        assert stored_declarations() == {name}
+        assert not reported()
+        make_work()
+        stop(worker)
+
+
+@each_rename
+def test_two_names_do_not_run_side_by_side_when_an_old_worker_returns(app, rename):
+    stop(app.deploy(rename.old))
+    app.migrate(rename.new())
+    old = app.start(rename.old)
+    assert stored_declarations() == {rename.old_name}
+    new = app.start(rename.new())
+    assert len(stored_declarations()) == len(reported()) == 1
+
+    stop(old)
+    stop(new)
+    app.start(rename.new())
+    assert stored_declarations() == {rename.new_name}
+    assert not reported()
+
+
+@each_rename
+def test_both_run_once_the_branches_are_merged(app, rename):
+    stop(app.deploy(rename.old))
+    app.deploy(rename.new())
+    app.deploy(rename.new(beside="\n" + rename.old))
+    assert stored_declarations() == {rename.old_name, rename.new_name}
+    assert not reported()
+
+
+@each_rename
+def test_the_setting_lets_both_run_after_a_takeover(app, rename, settings):
+    stop(app.deploy(rename.old))
+    app.deploy(rename.new())
+    settings.PGBUS = {"NOT_RENAMED": [rename.old_name]}
+    app.start(rename.old)
+    assert stored_declarations() == {rename.old_name, rename.new_name}
+    assert not reported()
+
+
+def test_an_event_gets_one_copy_from_the_migrate_on(app):
+    stop(app.deploy(RENAMES["renamed handler"].old))
+    for name in ("log", "third", "audit"):
+        app.migrate(HANDLER.format(name).replace("OPTION", ""))
+        assert publish("a") == 1
+        assert Message.objects.get().task == f"yard.tasks.{name}"
+        Message.objects.all().delete()
+
+
+@pytest.mark.parametrize("start", ["beginning", "end"])
+def test_a_group_handles_each_entry_once_under_either_name(app, start):
+    app.migrate("ledger = Stream('ledger')")
+    Stream("ledger").append(0)
+    old, new = (GROUP.format(name).replace("OPTION", f"start={start!r}") for name in ("old", "new"))
+    app.migrate(old)
+    for number, code in enumerate((new, old, new), start=1):
+        Stream("ledger").append(number)
+        worker = app.deploy(code)
+        consume_stream("ledger")
+        stop(worker)
+    assert seen == ([0, 1, 2, 3] if start == "beginning" else [1, 2, 3])
+    assert "handled entries" in refusal(app, replaced(new, "'new'", "'third'"))
+
+
+def test_a_schedule_keeps_its_due_slot_and_its_pause_under_either_name(app):
+    rename = RENAMES["renamed recurring task"]
+    stop(app.deploy(rename.old))
+    for code in (rename.new(), rename.old):
+        due = known.view().now - timedelta(minutes=5)
+        Schedule.objects.update(next_slot=due, paused_at=due)
+        stop(app.deploy(code))
+        assert Schedule.objects.values_list("next_slot", "paused_at").get() == (due, due)
+
+
+WAITING = {
+    "pgbus_delayed": {"due_at": "now()"},
+    "pgbus_blocked_executions": {"waits_for": "'semaphore'", "key": "'k'"},
+    "pgbus_dead_letters": {"reason": "'exhausted'", "died_at": "now()"},
+}
+
+
+@pytest.mark.parametrize("rename", [RENAMES["renamed handler"], RENAMES["renamed recurring task"]])
+@pytest.mark.parametrize("place", ["ready", "running", *WAITING])
+def test_a_job_in_any_table_refuses_the_rename_until_it_is_gone(app, rename, place):
+    stop_with_work(app, rename)
+    if place == "running":
+        Message.objects.update(leased_until=known.view().now)
+    elif more := WAITING.get(place):
+        columns = "id, queue, task, payload, event_id, topic"
+        execute(
+            f"WITH job AS (DELETE FROM pgbus_messages RETURNING *) INSERT INTO {place} ({columns}, {', '.join(more)}) "
+            f"SELECT {columns}, {', '.join(more.values())} FROM job"
+        )
+    refusal(app, rename.new())
+    execute(f"DELETE FROM {place if place in WAITING else 'pgbus_messages'}")
+    assert "Warning" in app.migrate(rename.new())
+
+
+@pytest.mark.parametrize(("suffix", "is_refused"), [("", True), ("@acme", True), ("@#a", True), ("_log", False)])
+def test_a_claim_of_any_tenant_refuses_the_rename(app, suffix, is_refused):
+    rename = RENAMES["renamed handler"]
+    worker = app.deploy(rename.old)
+    publish("a")
+    deliver_published()
+    assert ProcessedEvent.objects.update(handler=rename.old_name + suffix) == 1
+    stop(worker)
+    assert (refusal if is_refused else type(app).migrate)(app, rename.new())
+
+
+def test_only_a_backlog_of_events_that_is_too_long_to_search_refuses_the_rename(app, monkeypatch):
+    rename = RENAMES["renamed handler"]
+    stop(app.deploy(rename.old))
+    monkeypatch.setattr(declarations, "MAX_SEARCHED", 5)
+    execute(
+        "INSERT INTO pgbus_messages (queue, task, payload, event_id) "
+        "SELECT 'q', 'other', '{}', gen_random_uuid() FROM generate_series(1, 10)"
+    )
+    assert "too many" in refusal(app, rename.new())
+    Message.objects.update(event_id=None)
+    assert "Warning" in app.migrate(rename.new())
+
+
+SYNC = "@recurring(every=60, name='sync-{0}', args=['{0}'])\n@task\ndef sync(country): ...\n"
+TWICE = "@recurring('0 {} * * *')\n@recurring('0 8 * * *')\n@task\ndef report(): ...\n"
+
+
+@pytest.mark.filterwarnings("ignore:.*several schedules without a name")
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        pytest.param(SYNC.format("fr"), SYNC.format("es"), id="other arguments"),
+        pytest.param(TWICE.format(17), TWICE.format(18), id="new time of the second"),
+    ],
+)
+def test_another_schedule_of_the_same_task_starts_beside_the_old_workers(app, before, after):
+    app.deploy(before)
+    rows = Schedule.objects.count()
+    assert "Warning" not in app.migrate(after)
+    app.start(after)
+    assert Schedule.objects.count() == rows + 1
 
 
 TASK = "@task\ndef {}(): ...\n"
