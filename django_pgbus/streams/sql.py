@@ -110,6 +110,20 @@ def holds_up_key(entry: str) -> str:
     return f"({entry}.status <> 'dead' OR {entry}.halts_key)"
 
 
+def running_entries(group_id: str) -> str:
+    """
+    Return the query for the `position` and `until` of a group's running retry entries.
+
+    Few entries run while many may wait, so the ORDER BY leaves the planner only the index on the status.
+    """
+    return f"""
+                   SELECT running.position, running.until
+                   FROM pgbus_stream_exceptions AS running
+                   WHERE running.group_id = {group_id} AND running.status = 'running'
+                   ORDER BY running.due_at
+               """
+
+
 def is_halting(entry: str) -> str:
     """Return the condition that the row `entry` of pgbus_stream_exceptions is a dead letter that halts its key."""
     return f"({entry}.status = 'dead' AND {entry}.halts_key AND {entry}.key IS NOT NULL)"
