@@ -375,7 +375,7 @@ def test_skipping_a_parameter_that_a_wrapper_may_supply_is_refused(rule, key, pa
     func = function(parameters)
     for decorator in decorators:
         func = decorator(func)
-    with pytest.raises(InvalidTask, match=r"skips \(client\).*name them.*__signature__"):
+    with pytest.raises(InvalidTask, match=r"skips \(client\).*functions\.made.*name them.*__signature__"):
         RULES[rule](key=function(key))(task(func))
 
 
