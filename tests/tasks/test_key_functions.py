@@ -275,7 +275,7 @@ CHARGE = "client, order, currency='EUR'"
         ([with_declared_client], CHARGE, "order", [7, "USD"], False),
         ([with_declared_client, transaction.atomic], CHARGE, "order", [7, "USD"], False),
         ([with_client_by_name], CHARGE, "order", [7, "USD"], False),
-        ([with_declared_client, logged], CHARGE, "order", [7, "USD"], False),
+        ([with_declared_client, logged], CHARGE, "order, *args", [7, "USD"], False),
         ([with_client_by_name, logged], CHARGE, "order", [7, "USD"], False),
         ([with_client], "client, order", "order", [7], False),
         ([with_client], "client, order, currency", "order, *args, **kwargs", [7, "USD"], False),
