@@ -390,7 +390,7 @@ DUMPS = {
         JOBS_0_7_0, CALLS_0_8_0, SCENARIOS_0_8_0, left(delayed=3, dead=7, archived=125), EVENTS_0_6_0, claims=8
     ),
     "0.9.0": Dump(
-        JOBS_0_7_0, CALLS_0_9_0, SCENARIOS_0_9_0, left(delayed=3, dead=7, archived=139), EVENTS_0_9_0, claims=12
+        JOBS_0_9_0, CALLS_0_9_0, SCENARIOS_0_9_0, left(delayed=3, dead=7, archived=139), EVENTS_0_9_0, claims=12
     ),
     "0.10.0": Dump(
         JOBS_0_10_0, CALLS_0_10_0, SCENARIOS_0_10_0, left(delayed=3, dead=7, archived=142), EVENTS_0_9_0, claims=12
