@@ -20,7 +20,6 @@ These modules act on the releases:
 - `as_declared_now()` in `tasks/rules.py` applies the strictest terms that a running release has for a rule.
   `tasks/late_binding.py` gives a claimed job the rules that it lacks.
 - `lookalikes.py` holds back a handler, consumer group or schedule that seems to have been renamed.
-- `takeovers.py` lets it take the old one's place instead, if that has no work and no worker.
 - `first_names.py` finds the name from before a rename, which default keys, idempotency claims and schedules keep.
 
 A plain job whose code the process has causes no read of the releases.

@@ -1,10 +1,10 @@
 """
 Find the handlers, consumer groups and schedules that seem to have been renamed, and would repeat work under the new name.
 
-A lookalike is a new declaration that resembles one which this code has lost. If the lost one has work or a live worker,
-the two are not merged, because they may only look alike. Instead, the new one is held back until the code says which it is:
-the release lists it under `KIND` instead of declaring it, so nothing subscribes, creates or fires it. Otherwise the new one
-takes over (see `takeovers.py`).
+A lookalike is a new declaration that resembles one which this code has lost. The two are never merged, because merging
+two that only look alike would lose the work of one. If the lost one has work or a live worker, the new one is held back
+until the code says which it is: the release lists it under `KIND` instead of declaring it, so nothing subscribes, creates or
+fires it. Otherwise it starts like any new declaration, with a warning.
 
 A name that any stored release declares is not new. A rollback or an old container therefore has no lookalikes.
 """
@@ -53,19 +53,9 @@ class Lookalike(NamedTuple):
         return {"kind": self.kind, "old": self.old, "new": self.new, "option": self.option}
 
     @property
-    def key(self) -> str:
-        """The name under which a release stores the pair."""
-        return f"{self.kind} {self.old} {self.new}"
-
-    @property
     def is_held_back(self) -> bool:
         """Whether `migrate` refuses the new one, and workers skip it."""
         return bool(self.risk)
-
-    @property
-    def takes_over(self) -> bool:
-        """Whether the new one runs in place of the old one."""
-        return self.is_surely_lost and not self.is_held_back
 
     def explain(self) -> str:
         """Return what was found, and what to write in each of the two cases."""
@@ -75,10 +65,11 @@ class Lookalike(NamedTuple):
                 f"{found} That may belong to another service, so both will run.\n"
                 f"  If you renamed it, it will repeat work. Give it {self.option} before you start the new workers."
             )
-        if self.takes_over:
+        if not self.is_held_back:
             return (
-                f"{found} That has no work and no worker, so the new one takes its place.\n"
-                f'  If other workers must run the old one beside it, add "{self.old}" to the list PGBUS["NOT_RENAMED"].'
+                f"{found} That has no work and no worker, so the new one starts afresh.\n"
+                f"  If you renamed it, give it {self.option} before you start the new workers. It then keeps its state, "
+                "such as a pause, and a rollback repeats nothing."
             )
         return (
             f"{found} That {self.risk}, so a new name could repeat or lose work.\n"
@@ -107,17 +98,14 @@ def find(kind: Kind, declared: Declared, view: View) -> list[Lookalike]:
         and not renaming.differs(old_declaration, name)
     ]
     # `is_test_run()` is False in a worker process that a test has started, so also ask whether this is a test database.
-    if lookalikes and HAS_TEST_MARK.row().is_marked:
-        return []
-    held_names = {name for found in lookalikes if found.is_held_back for name in (found.old, found.new)}
-    return [found for found in lookalikes if not (found.takes_over and {found.old, found.new} & held_names)]
+    return [] if lookalikes and HAS_TEST_MARK.row().is_marked else lookalikes
 
 
 def _judge(kind: Kind, renaming: Renaming, old: str, new: str, view: View, *, is_surely_lost: bool) -> Lookalike:
     """Decide whether the new name could repeat or lose work. `migrate` and workers both follow this one rule."""
     if not is_surely_lost:
         risk = ""
-    elif has_live_worker(view, kind.name, old):
+    elif _has_live_worker(view, kind.name, old):
         risk = "has a live worker"
     else:
         risk = renaming.work(old, new)
@@ -130,7 +118,7 @@ def all_names(view: View, kind: str, name: str) -> set[str]:
     return {name, *(other for other, found in view.identities(kind).items() if found.traced_first_name == first_name)}
 
 
-def has_live_worker(view: View, kind: str, name: str) -> bool:
+def _has_live_worker(view: View, kind: str, name: str) -> bool:
     """Return whether a running release has the declaration, under any of its names."""
     names = all_names(view, kind, name)
     return any(release.state is State.RUNNING and release.declared(kind).keys() & names for release in view.releases)
@@ -142,7 +130,7 @@ def _lost(kind: Kind, active: Declared, declared: Declared, view: View) -> dict[
     def first_name(name: str) -> str:
         return view.identity(kind.name, name).traced_first_name
 
-    accounted_for = {first_name(name) for name in active if is_listed_as_not_renamed(name)}
+    accounted_for = {first_name(name) for name in active if _is_listed_as_not_renamed(name)}
     for name, declaration in declared.items():
         accounted_for.update(map(first_name, (name, declaration.first_name, *declaration.aliases)))
 
@@ -154,8 +142,7 @@ def _lost(kind: Kind, active: Declared, declared: Declared, view: View) -> dict[
     return lost
 
 
-def is_listed_as_not_renamed(name: str) -> bool:
-    """Return whether the setting says that nothing new continues this name."""
+def _is_listed_as_not_renamed(name: str) -> bool:
     return any(
         name.startswith(listed[:-1]) if listed.endswith("*") else name == listed
         for listed in get_settings().NOT_RENAMED
@@ -185,7 +172,8 @@ def hold_back(lookalikes: list[Lookalike], by_kind: dict[str, dict[str, Declarat
     held = [lookalike for lookalike in lookalikes if lookalike.is_held_back]
     for lookalike in held:
         module = by_kind[lookalike.kind][lookalike.new].module
-        by_kind.setdefault(KIND, {})[lookalike.key] = Declaration(module, lookalike.terms())
+        name = f"{lookalike.kind} {lookalike.old} {lookalike.new}"
+        by_kind.setdefault(KIND, {})[name] = Declaration(module, lookalike.terms())
     for lookalike in held:
         by_kind[lookalike.kind].pop(lookalike.new, None)
 

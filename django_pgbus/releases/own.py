@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from django.apps import apps
 
 from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.releases import known, lookalikes, sql, takeovers
+from django_pgbus.releases import known, lookalikes, sql
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.releases.renames import Declared
@@ -104,8 +104,7 @@ def _describe(kinds: Iterable[Kind]) -> _Row:
         fingerprint=_hash([app_names, by_kind]),
         core=_core_hash(app_names, by_kind),
         apps=json.dumps(app_names),
-        # Only the first process with this code finds the takeovers, so the hashes leave them out.
-        declarations=json.dumps(by_kind | takeovers.record(found)),
+        declarations=json.dumps(by_kind),
     )
 
 

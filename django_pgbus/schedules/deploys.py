@@ -30,7 +30,6 @@ from django_pgbus.execution.failures import describe
 from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
 from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.postgres.timeouts import set_lock_timeout
-from django_pgbus.releases import takeovers
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, counts_from, stored_name
 from django_pgbus.schedules.definition import Definition
@@ -123,10 +122,6 @@ class CodeVersion:
         return row.is_in_code and row.definition == definition and self.fingerprint in (row.declared_by or ())
 
     def _write(self, definition: Definition, *, may_roll_back: bool) -> None:
-        if predecessor := takeovers.predecessor(SCHEDULES, definition.name, _stored_among):
-            if predecessor.is_running:
-                return
-            sql.RENAME.execute(old=predecessor.name, new=definition.name)
         row = store.lock_or_insert(definition, declared_by=[self.fingerprint], since=counts_from(definition))
         if row is None or self._is_up_to_date(row, definition):  # The row was inserted, or another worker wrote it.
             return
@@ -153,10 +148,6 @@ class CodeVersion:
             # The schedule never left the code. Its workers were merely down, as between two runs of `runworker --burst`.
             return False
         return (now or store.database_now()) - row.removed_at > MAX_DEPLOY_GAP
-
-
-def _stored_among(names: list[str]) -> list[str]:
-    return [row.name for row in sql.IN_CODE.rows(names=names)]
 
 
 def _report_failure(definition: Definition, error: Exception) -> None:

@@ -302,11 +302,6 @@ HAS_OPEN_JOB = Statement(
     """
 )
 
-# Give a schedule another name. It keeps its next slot, its pause and its history.
-RENAME = Statement(
-    sql="UPDATE pgbus_schedules SET name = %(new)s::text WHERE name = %(old)s::text", locks=("schedules",)
-)
-
 LOCK = Statement(
     sql=f"""
     SELECT {_ROW}

@@ -89,14 +89,15 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
 def _work(old: str, new: str) -> str:
     stream, _, group = old.partition("/")
     progress = group_sql.PROGRESS_OF_GROUP.row(stream=stream, name=group)
-    if progress is None or not progress.claimed:
+    if progress is None:
         return ""
     starts_at_end = any(consumer.name == new and consumer.start == "end" for consumer in list(consumers.values()))
-    if starts_at_end and progress.has_log:
-        last_passed = group_sql.LAST_APPENDED_AT.of(progress.stream_id).row(upto=progress.claimed)
-        if last_passed and last_passed.appended_at < progress.created_at:  # The group is still where it started.
-            return ""
-    return "has handled entries"
+    last_entry = group_sql.LAST_ENTRY.of(progress.stream_id).row() if starts_at_end and progress.has_log else None
+    if last_entry and last_entry.position > progress.claimed:
+        return "has waiting entries"
+    if last_entry and last_entry.appended_at < progress.created_at:  # The new group would start where this one did.
+        return ""
+    return "has handled entries" if progress.claimed else ""
 
 
 def _option(name: str) -> str:

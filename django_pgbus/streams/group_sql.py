@@ -136,18 +136,7 @@ PROGRESS_OF_GROUP = Statement(
     """
 )
 
-# Reads when the last entry up to the position `upto` was appended.
-LAST_APPENDED_AT = LogStatement(
-    sql="SELECT appended_at FROM pgbus_stream_0 WHERE position <= %(upto)s::bigint ORDER BY position DESC LIMIT 1"
-)
-
-# Gives a group another name. It keeps its position, its pause and its failed entries.
-RENAME_GROUP = Statement(
-    sql="""
-    UPDATE pgbus_stream_groups SET name = %(new)s::text WHERE stream_id = %(stream)s::bigint AND name = %(old)s::text
-    """,
-    locks=("stream_groups",),
-)
+LAST_ENTRY = LogStatement(sql="SELECT position, appended_at FROM pgbus_stream_0 ORDER BY position DESC LIMIT 1")
 
 # Lists the groups that no worker has run, and that `migrate` last declared at least `age` ago.
 AWAITED_GROUPS = Statement(

@@ -16,7 +16,7 @@ from django_pgbus.events import names, processed_events, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.execution import runnable
 from django_pgbus.models import Release, StreamLog, Subscription
-from django_pgbus.releases import first_names, lookalikes, own, takeovers
+from django_pgbus.releases import first_names, lookalikes, own
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.registry import registry
 from django_pgbus.streams import apps as stream_apps
@@ -105,7 +105,7 @@ def deployed(db, tmp_path, monkeypatch, capsys):
         )  # Other tests need what the other apps declare on their first import.
         for declared in REGISTRIES:
             stack.enter_context(mock.patch.dict(declared))
-        for module in (apps, lookalikes, takeovers, stream_apps):
+        for module in (apps, lookalikes, stream_apps):
             stack.enter_context(mock.patch.object(module, "is_test_run", return_value=False))
         yield app
         app.unload()

@@ -305,7 +305,7 @@ def stop(worker):
 
 @each_rename
 @pytest.mark.parametrize("migrates", [True, False], ids=["migrate", "only a worker"])
-def test_a_rename_without_work_or_worker_takes_over_and_is_never_refused(app, rename, migrates):
+def test_a_rename_without_work_or_worker_runs_and_is_never_refused(app, rename, migrates):
     stop(app.deploy(rename.old))
     if migrates:
         assert re.search(f"Warning.*{rename.new_name}.*{rename.old_name}", app.migrate(rename.new()))
@@ -313,26 +313,10 @@ def test_a_rename_without_work_or_worker_takes_over_and_is_never_refused(app, re
         if migrates:
             assert "Warning" not in app.migrate(code)
         worker = app.start(code)
-        assert stored_declarations() == {name}
+        assert name in stored_declarations()
         assert not reported()
-        make_work()
+        publish("a")
         stop(worker)
-
-
-@each_rename
-def test_two_names_do_not_run_side_by_side_when_an_old_worker_returns(app, rename):
-    stop(app.deploy(rename.old))
-    app.migrate(rename.new())
-    old = app.start(rename.old)
-    assert stored_declarations() == {rename.old_name}
-    new = app.start(rename.new())
-    assert len(stored_declarations()) == len(reported()) == 1
-
-    stop(old)
-    stop(new)
-    app.start(rename.new())
-    assert stored_declarations() == {rename.new_name}
-    assert not reported()
 
 
 @each_rename
@@ -344,48 +328,38 @@ def test_both_run_once_the_branches_are_merged(app, rename):
     assert not reported()
 
 
-@each_rename
-def test_the_setting_lets_both_run_after_a_takeover(app, rename, settings):
+def test_the_old_handler_misses_no_event_if_the_deploy_is_abandoned_after_migrate(app):
+    rename = RENAMES["renamed handler"]
     stop(app.deploy(rename.old))
+    app.migrate(rename.new())
+    publish("a")
+    assert Message.objects.filter(task=rename.old_name).count() == 1
+
+
+def test_a_new_schedule_inherits_neither_the_pause_nor_the_missed_slots_of_its_lookalike(app):
+    rename = RENAMES["renamed recurring task"]
+    stop(app.deploy(rename.old))
+    yesterday = known.view().now - timedelta(days=1)
+    Schedule.objects.update(next_slot=yesterday, paused_at=yesterday)
     app.deploy(rename.new())
-    settings.PGBUS = {"NOT_RENAMED": [rename.old_name]}
-    app.start(rename.old)
-    assert stored_declarations() == {rename.old_name, rename.new_name}
-    assert not reported()
+    new = Schedule.objects.get(name=rename.new_name)
+    assert (new.paused_at, new.next_slot > yesterday + timedelta(hours=23)) == (None, True)
 
 
-def test_an_event_gets_one_copy_from_the_migrate_on(app):
-    stop(app.deploy(RENAMES["renamed handler"].old))
-    for name in ("log", "third", "audit"):
-        app.migrate(HANDLER.format(name).replace("OPTION", ""))
-        assert publish("a") == 1
-        assert Message.objects.get().task == f"yard.tasks.{name}"
-        Message.objects.all().delete()
-
-
-@pytest.mark.parametrize("start", ["beginning", "end"])
-def test_a_group_handles_each_entry_once_under_either_name(app, start):
+@pytest.mark.parametrize(
+    ("start", "has_later_entry", "is_refused"),
+    [("beginning", False, False), ("beginning", True, False), ("end", False, False), ("end", True, True)],
+)
+def test_a_group_that_has_handled_nothing_is_refused_only_if_entries_would_be_skipped(
+    app, start, has_later_entry, is_refused
+):
     app.migrate("ledger = Stream('ledger')")
     Stream("ledger").append(0)
     old, new = (GROUP.format(name).replace("OPTION", f"start={start!r}") for name in ("old", "new"))
     app.migrate(old)
-    for number, code in enumerate((new, old, new), start=1):
-        Stream("ledger").append(number)
-        worker = app.deploy(code)
-        consume_stream("ledger")
-        stop(worker)
-    assert seen == ([0, 1, 2, 3] if start == "beginning" else [1, 2, 3])
-    assert "handled entries" in refusal(app, replaced(new, "'new'", "'third'"))
-
-
-def test_a_schedule_keeps_its_due_slot_and_its_pause_under_either_name(app):
-    rename = RENAMES["renamed recurring task"]
-    stop(app.deploy(rename.old))
-    for code in (rename.new(), rename.old):
-        due = known.view().now - timedelta(minutes=5)
-        Schedule.objects.update(next_slot=due, paused_at=due)
-        stop(app.deploy(code))
-        assert Schedule.objects.values_list("next_slot", "paused_at").get() == (due, due)
+    if has_later_entry:
+        Stream("ledger").append(1)
+    assert "ledger/old" in (refusal(app, new) if is_refused else app.migrate(new))
 
 
 WAITING = {
