@@ -145,6 +145,14 @@ def test_the_successor_keeps_the_place_in_the_queue(declared):
     assert values() == ["new", "other"]
 
 
+def test_an_urgent_call_overtakes_more_than_a_page_of_calls_that_cannot_merge():
+    for priority in range(reading.FIRST_PAGE_SIZE + 1):
+        call(kept.using(priority=-1 - priority), "old")
+    urgent = call(kept, "urgent")
+    assert [job.id for job in claim_and_pick_up(limit=1).taken] == [urgent]
+    assert Message.objects.count() == 1
+
+
 @pytest.mark.parametrize("declared", [kept_in_a_slot, debounced_in_a_slot])
 def test_steady_calls_keep_the_place_in_the_line_for_a_slot(declared):
     running = start(declared, key="busy")

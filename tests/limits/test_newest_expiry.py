@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from django_pgbus import Batch, cancel
+from django_pgbus import Batch, cancel, pause_queue, resume_queue
 from django_pgbus.limits.newest import reading
 from django_pgbus.limits.rate import pacing
 from django_pgbus.models import Archived
@@ -187,6 +187,20 @@ def test_a_call_expires_in_its_queue_after_the_older_job_has_ended(declared, is_
         assert values() == []
     complete(running)
     let_an_hour_pass()
+    values()
+    assert has_expired(new)
+
+
+@both_rules
+def test_a_parked_call_expires_in_a_pause_after_the_older_job_has_ended(declared):
+    running = start(expiring(declared), "old")
+    new = call(expiring(declared), "new")
+    assert values() == []
+    pause_queue("default")
+    let_an_hour_pass()
+    end_a_run_of_an_hour(running)
+    let_an_hour_pass()
+    resume_queue("default")
     values()
     assert has_expired(new)
 

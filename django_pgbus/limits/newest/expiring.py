@@ -40,7 +40,7 @@ def ended_runs(jobs: Mapping[Job, Key], pages: Mapping[Key, Page]) -> dict[Key, 
     rows = sql.ENDED_RUNS.rows(
         tasks=texts([key.task for key in keys]),
         keys=texts([json.dumps(key.key) for key in keys]),
-        since=min(map(_counts_from, jobs)),
+        since=min(job.options.counts_from(job.row.enqueued_at) for job in jobs),
         claimed_at=min(job.row.claimed_at for job in jobs) / 1e6,
         limit=MAX_ENDED_JOBS,
     )
@@ -53,7 +53,7 @@ def ended_runs(jobs: Mapping[Job, Key], pages: Mapping[Key, Page]) -> dict[Key, 
 def payload_at_claim(job: Job, ahead: Job | None, runs: Sequence[Run]) -> str:
     """Return the payload of a claimed job with `expires`, given the job that it must wait for and its key's ended runs."""
     expires = job.options.expires or 0.0
-    counts_from = _counts_from(job)
+    counts_from = _counts_from(job, runs)
     for run in runs:
         if run.id < job.id and run.began_at < counts_from + expires:
             counts_from = max(counts_from, run.ended_at)
@@ -89,10 +89,14 @@ def inherited_options(successor: Job, replaced: Sequence[Job], claimed: Job | No
     return options
 
 
-def _counts_from(claimed: Job) -> float:
-    """Return from when a claimed job's `expires` counts. A parked job's wait ended when it returned to its queue."""
+def _counts_from(claimed: Job, runs: Sequence[Run]) -> float:
+    """Return from when a claimed job's `expires` counts."""
     stored = claimed.options.counts_from(claimed.row.enqueued_at)
-    return max(stored, float(claimed.row.ready_at)) if claimed.options.waits_behind else stored
+    if not claimed.options.waits_behind:
+        return stored
+    # The job's return to its queue can be much later than the older job's end, if that queue was paused.
+    older_job_ended_at = (run.ended_at for run in runs if run.id == claimed.options.waits_behind)
+    return max(stored, next(older_job_ended_at, float(claimed.row.ready_at)))
 
 
 def _began_before(older: Job, deadline: float) -> bool:

@@ -106,6 +106,11 @@ class Page:
         return len(self.jobs) >= self.size
 
     @property
+    def can_grow(self) -> bool:
+        """Return whether a longer page may show more jobs."""
+        return self.is_full and self.size < PAGE_SIZE
+
+    @property
     def is_too_short(self) -> bool:
         """Return whether a longer page may show more dead letters, or a child that its workflow must let go first."""
         may_hide_child = self.is_full and any(job.row.has_children for job in self.jobs)

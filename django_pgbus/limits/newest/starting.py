@@ -87,9 +87,13 @@ class _Claims:
 
     def merge_or_decide(self, pages: Mapping[Key, Page]) -> set[Key]:
         """Merge the pages, and decide about the jobs of the unchanged ones. Return the keys that must be read again."""
-        changed = self._merge(pages)
-        self.decide({key: page for key, page in pages.items() if key not in changed})
-        return changed
+        to_read_again = self._merge(pages) | self._keys_with_hidden_overtaker(pages)
+        self.decide({key: page for key, page in pages.items() if key not in to_read_again})
+        return to_read_again
+
+    def _keys_with_hidden_overtaker(self, pages: Mapping[Key, Page]) -> set[Key]:
+        """Return the keys whose claimed job may overtake older ones, but would only be found on a longer page."""
+        return {key for job, key in self.key_by_job.items() if key in pages and _may_overtake_page(job, pages[key])}
 
     def _merge(self, pages: Mapping[Key, Page]) -> set[Key]:
         """Replace the jobs of these pages, and return the keys that have changed and still have a claimed job."""
@@ -211,6 +215,14 @@ class _Claims:
 
 def _identity(job: Job) -> tuple[int, int, int | None]:
     return job.id, job.row.delivery, job.row.claimed_at
+
+
+def _may_overtake_page(claimed: Delivery, page: Page) -> bool:
+    is_on_longer_page = page.can_grow and page.jobs[-1].id < claimed.id
+    return is_on_longer_page and any(
+        job.row.batch_id is None and (job.row.queue != claimed.queue or job.row.priority < claimed.level.priority)
+        for job in page.jobs
+    )
 
 
 def _seconds_since_claim(job: Job) -> float:
