@@ -14,6 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from django.db import models
+from django.db.models.lookups import IsNull
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
@@ -202,6 +203,13 @@ class KeyLease(models.Model):
         return self.key
 
 
+# The time from which a retry entry can be claimed, or NULL for a dead letter.
+_CLAIMABLE_AT = models.Case(
+    models.When(status="ready", then="due_at"),
+    models.When(status="running", then="until"),
+)
+
+
 class EntryException(models.Model):
     """A stream entry that is retried separately, because it failed or must wait for an earlier entry with the same key."""
 
@@ -273,6 +281,14 @@ class EntryException(models.Model):
                 fields=["group", "position"],
                 name="pgbus_stream_exceptions_no_key",
                 condition=models.Q(key__isnull=True) & ~models.Q(status="dead"),
+            ),
+            # Finds the keys that have a due entry, without reading the rows of the others.
+            models.Index(
+                "group",
+                "key",
+                _CLAIMABLE_AT,
+                name="pgbus_stream_exceptions_keys",
+                condition=models.Q(IsNull(_CLAIMABLE_AT, False), key__isnull=False),
             ),
             # For the sweep that purges old dead letters. Only a statement that tests `failed_at` matches the second
             # condition, which keeps other statements about dead letters from scanning this index.

@@ -9,6 +9,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
+from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.models import ConsumerGroup, EntryException
@@ -249,6 +250,32 @@ def test_a_claim_passes_the_pages_whose_keys_are_halted(monkeypatch):
     lease = {"limit": 20, "token": uuid.uuid4(), "lease": 30.0}
     assert retry_entries.search(group, from_key="", after=0, **lease) == ([], "c")
     assert [retry.key for retry in retry_entries.claim(group, **lease)] == ["z"]
+
+
+@pytest.mark.parametrize("backlog", [0, 2000])
+@pytest.mark.parametrize("state", ["status = 'dead', halts_key = true", "due_at = now() + interval '1 hour'"])
+def test_a_search_reads_no_row_of_the_keys_that_have_nothing_due(state, backlog):
+    a_stream(entries=1)
+    a_group(by_account)
+    group = Claimer().group
+    store = f"""
+        INSERT INTO pgbus_stream_exceptions (group_id, position, key, status, attempts, due_at)
+        SELECT {group.id}, n, CASE WHEN n > 2001 THEN 'a2' ELSE 'a' || n END, 'ready', 0, now()
+        FROM generate_series(2, {2001 + backlog}) AS n
+    """
+    execute(store)
+    execute(f"UPDATE pgbus_stream_exceptions SET {state} WHERE position <= 2001")
+    EntryExceptionFactory(group=ConsumerGroup.objects.get(), position=1, key="z")
+    execute("VACUUM ANALYZE pgbus_stream_exceptions")
+    count_rows_read = (
+        "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'pgbus_stream_exceptions'"
+    )
+    with transaction.atomic():
+        [(before,)] = execute(count_rows_read)
+        claimed = retry_entries.claim(group, limit=20, token=uuid.uuid4(), lease=30)
+        [(after,)] = execute(count_rows_read)
+    assert [retry.key for retry in claimed] == ["z"]
+    assert after - before < 50
 
 
 def test_a_finished_range_triggers_a_search_before_a_burst_ends(monkeypatch):
