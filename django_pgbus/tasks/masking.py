@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass
 from functools import lru_cache
 from inspect import Parameter
-from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
@@ -210,9 +209,12 @@ def parameters_of(func: Callable[..., Any], takes_context: bool) -> ParameterNam
 # A key is sensitive if it is listed in `names`, or if it is named like a credential and not listed in `readable`.
 
 
+# `"token": null` and `"has_password": true` reveal no credential, and may explain a failure.
+_FLAG_TYPES: Final = frozenset({type(None), bool})
+
+
 def _is_flag(value: Any) -> bool:
-    # `"token": null` and `"has_password": true` reveal no credential, and may explain a failure.
-    return value is None or isinstance(value, bool)
+    return type(value) in _FLAG_TYPES
 
 
 def _is_sensitive(key: object, value: Any, names: Collection[str], readable: Collection[str]) -> bool:
@@ -221,13 +223,12 @@ def _is_sensitive(key: object, value: Any, names: Collection[str], readable: Col
 
 def secrets_in(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> list[Any]:
     """Return what to mask in other texts for each sensitive key, at any depth of `body`."""
-    return [value if key in names else _secret_parts(value) for key, value in sensitive_items(body, names, readable)]
+    items = sensitive_items(body, names, readable)
+    return [value if isinstance(value, str) or key in names else _secret_parts(value) for key, value in items]
 
 
 def _secret_parts(credential: Any) -> Any:
     """Of a dict such as `auth={"user_id": 1001, "key": ...}`, keep the long values. Short ones occur in any text."""
-    if isinstance(credential, str):
-        return credential
     if isinstance(credential, dict):
         return [text for text in strings_in(credential) if len(text) >= _MIN_NESTED_SECRET_LENGTH]
     if isinstance(credential, (list, tuple)):
@@ -248,8 +249,8 @@ def sensitive_items(
         parts = parts_by_id.values()
         dicts = [part for part in parts if issubclass(type(part), dict)]
         if keys := {key for key in set().union(*dicts) if key in names or is_credential(key, readable)}:
-            items = chain.from_iterable(part.items() for part in dicts)
-            yield from ((key, value) for key, value in items if key in keys and (key in names or not _is_flag(value)))
+            items = [item for part in dicts for item in part.items() if item[0] in keys]
+            yield from [item for item in items if type(item[1]) not in _FLAG_TYPES or item[0] in names]
         values = []
         for part in parts:
             values += part.values() if issubclass(type(part), dict) else part

@@ -260,11 +260,12 @@ class _ShortTextScrubber(Scrubber):
     """Masks as a Scrubber does, but indexes only the secrets that may occur in the text, or in a decoding of it."""
 
     def __init__(self, secrets: list[str]) -> None:
-        is_plain = not "".join(secrets).encode("ascii", "backslashreplace").translate(None, _PLAIN_BYTES)
+        joined_secrets = "".join(secrets)
+        is_plain = not joined_secrets.encode("ascii", "backslashreplace").translate(None, _PLAIN_BYTES)
         forms = secrets if is_plain else [form for secret in secrets for form in _forms(secret)]
         self._short_forms = [form for form in forms if MIN_SECRET_LENGTH <= len(form) < _PIECE_LENGTH]
         self._long_forms = [form for form in forms if len(form) >= _PIECE_LENGTH]
-        self._joined_long_forms = "".join(self._long_forms)
+        self._joined_forms = joined_secrets if is_plain else "".join(forms)
 
     def __call__(self, text: str) -> str:
         return self._mask(text)
@@ -284,7 +285,7 @@ class _ShortTextScrubber(Scrubber):
         # Wherever a piece lies in the text, it covers one of these blocks.
         length = _PIECE_LENGTH // 2
         blocks = {text[start : start + length] for start in range(0, len(text) - length + 1, length)}
-        if shared_blocks := [block for block in blocks if block in self._joined_long_forms]:
+        if shared_blocks := [block for block in blocks if block in self._joined_forms]:
             forms += [form for form in self._long_forms if any(block in form for block in shared_blocks)]
         return forms
 
