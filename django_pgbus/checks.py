@@ -70,6 +70,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W037  Django no longer uses psycopg2
     W040  CELERY_BEAT is set while django-celery-beat is installed
     W041  celery-singleton keeps its locks at the broker's URL
+    W044  the isolation level is above READ COMMITTED
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
     I021  Flower is installed
@@ -132,6 +133,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_routing(),
             *_tenant_apps(),
             *_listening(),
+            *_isolation(database(), _isolation_in_options(database()), "OPTIONS['isolation_level']"),
             *_declarations(),
             *_connections(database()),  # It counts the consumer groups that the previous check has imported.
             *_middleware(),
@@ -154,7 +156,7 @@ def check_database(
         return []
     if in_tenant_schema(connections[alias]):  # `migrate_schemas` runs the checks for each tenant.
         return []
-    return [*_server(alias), *_migrations(alias), *_tenant_tables(alias)]
+    return [*_server(alias), *_server_isolation(alias), *_migrations(alias), *_tenant_tables(alias)]
 
 
 # --- the project --------------------------------------------------------------------------------------
@@ -530,6 +532,24 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
         )
 
 
+def _isolation_in_options(alias: str) -> str:
+    """Return the level by PostgreSQL's name for it, or "" if none is set. Django itself refuses an invalid one."""
+    level = settings.DATABASES[alias].get("OPTIONS", {}).get("isolation_level")
+    return {3: "repeatable read", 4: "serializable"}.get(level, "")  # the values of psycopg's IsolationLevel
+
+
+def _isolation(alias: str, level: str, source: str) -> Iterator[CheckMessage]:
+    if level in ("repeatable read", "serializable"):
+        yield Warning(
+            f"pgbus expects the isolation level READ COMMITTED, but {source} of {alias!r} is {level.upper()}. Enqueueing, "
+            "publishing and reopening a batch can then fail with a serialization error (40001), and so can a "
+            "transactional task or handler that outlasts a heartbeat.",
+            hint="Use READ COMMITTED, and run SET TRANSACTION ISOLATION LEVEL in the transactions that need more. "
+            "Otherwise, repeat each transaction that fails with 40001, and silence this check.",
+            id="pgbus.W044",
+        )
+
+
 # --- the server ---------------------------------------------------------------------------------------
 
 
@@ -541,6 +561,13 @@ def _server(alias: str) -> Iterator[CheckMessage]:
             hint="Upgrade the server.",
             id="pgbus.E013",
         )
+
+
+def _server_isolation(alias: str) -> Iterator[CheckMessage]:
+    from django_pgbus.postgres.sql import DEFAULT_ISOLATION
+
+    if not _isolation_in_options(alias):  # Otherwise `check_project()` has warned.
+        yield from _isolation(alias, DEFAULT_ISOLATION.row().level, "default_transaction_isolation")
 
 
 def _migrations(alias: str) -> Iterator[CheckMessage]:

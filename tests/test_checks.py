@@ -17,6 +17,7 @@ from django.apps import AppConfig, apps
 from django.conf import settings as django_settings
 from django.core.checks import Tags, run_checks
 from django.db import connection, connections
+from psycopg import IsolationLevel
 
 from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workflows
 from django_pgbus.compat import task_backends
@@ -259,6 +260,19 @@ def test_a_pool_smaller_than_the_thread_count_is_reported(alias, pool, complains
 def test_autocommit_off_is_reported(alias):
     alias(AUTOCOMMIT=False)
     assert "woken by polling only" in found()["pgbus.W009"]
+
+
+@pytest.mark.parametrize("level", [None, *IsolationLevel])
+def test_an_isolation_level_above_read_committed_is_reported(alias, level):
+    alias(OPTIONS={"isolation_level": level})
+    assert ("pgbus.W044" in found()) is (level in (IsolationLevel.REPEATABLE_READ, IsolationLevel.SERIALIZABLE))
+
+
+@pytest.mark.django_db
+def test_a_strict_default_of_the_server_is_reported():
+    with connection.cursor() as cursor:
+        cursor.execute("SET LOCAL default_transaction_isolation = 'serializable'")
+    assert "default_transaction_isolation" in found(databases=["default"])["pgbus.W044"]
 
 
 def test_transactional_tasks_with_models_in_another_database_are_reported(settings, monkeypatch):

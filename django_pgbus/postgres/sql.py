@@ -190,3 +190,5 @@ HAS_TEST_MARK = Statement(
     SELECT obj_description(to_regclass('django_migrations'), 'pg_class') IS NOT DISTINCT FROM {_TEST_MARK} AS is_marked
     """
 )
+
+DEFAULT_ISOLATION = Statement(sql="SELECT current_setting('default_transaction_isolation') AS level")
