@@ -150,7 +150,7 @@ HANDLERS: Final[Kind] = Kind(
     # Say a handler's app is renamed, `migrate` warns of it, and only then is an alias added. This still counts as a rename
     # if no worker has run the release without the alias, because until then no event claim is stored under the new name.
     allows_late_alias=True,
-    renaming=Renaming(active=_subscribed, traits=_traits, work=_work, option=lambda name: f'name="{name}"'),
+    renaming=Renaming(active=_subscribed, traits=_traits, work=_work, option=lambda old, new: f'name="{old}"'),
 )
 KINDS: Final = (HANDLERS,)
 # A handler can declare a limit, so `tasks/rules.py` also looks for a job's rules under this kind, and with this function.

@@ -32,14 +32,14 @@ class Renaming:
     differs: takes one of `active` and a new name, and returns whether they are unlike in spite of their traits.
     work: takes an old and a new name. It returns what the old one has that could be repeated or lost, as in "has handled
         entries", or "" if it has nothing.
-    option: takes an old name, and returns the option with which a declaration keeps it.
+    option: takes an old and a new name, and returns the option with which the new declaration keeps the old name.
     """
 
     active: Callable[[], Mapping[str, Declaration]]
     traits: Callable[[str, Declaration], set[tuple[str, ...]]]
     differs: Callable[[Declaration, str], bool] = lambda old, new: False
     work: Callable[[str, str], str]
-    option: Callable[[str], str]
+    option: Callable[[str, str], str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

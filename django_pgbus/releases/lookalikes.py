@@ -109,7 +109,7 @@ def _judge(kind: Kind, renaming: Renaming, old: str, new: str, view: View, *, is
         risk = "has a live worker"
     else:
         risk = renaming.work(old, new)
-    return Lookalike(kind.name, old, new, renaming.option(old), risk, is_surely_lost)
+    return Lookalike(kind.name, old, new, renaming.option(old, new), risk, is_surely_lost)
 
 
 def all_names(view: View, kind: str, name: str) -> set[str]:

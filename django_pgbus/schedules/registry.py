@@ -45,6 +45,11 @@ class Declaration:
     # declarations are compared by the task's backend, queue and priority instead of by `task`.
     options: tuple[str, str, int] | None = None
 
+    @property
+    def is_beat_entry(self) -> bool:
+        """Whether it is an entry of Celery's `beat_schedule`."""
+        return self.task is None
+
 
 class Registry:
     """The schedules in this process's code, by name."""
@@ -130,12 +135,17 @@ def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
     Each problem is logged through a signal. Callers such as the doctor and the admin turn that off with `send_signal`.
     """
     import_errors = lookup.autodiscover(MODULES, send_signal=send_signal)
-    for declare in features.attributes("schedules", "declare"):
-        problems_by_schedule = declare()
-        if send_signal:
-            for name, reason in problems_by_schedule.items():
-                signals.schedule_not_declared.send_robust(sender=None, name=name, reason=reason)
+    problems_by_schedule = declare_beat_entries()
+    if send_signal:
+        for name, reason in problems_by_schedule.items():
+            signals.schedule_not_declared.send_robust(sender=None, name=name, reason=reason)
     return import_errors
+
+
+def declare_beat_entries() -> dict[str, str]:
+    """Add the entries of Celery's `beat_schedule`, if workers fire them. Return why each of the others cannot fire."""
+    declarers = features.attributes("schedules", "declare")
+    return {name: reason for declare in declarers for name, reason in declare().items()}
 
 
 def default_names(schedule: Definition) -> list[str]:

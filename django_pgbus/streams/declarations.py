@@ -100,8 +100,8 @@ def _work(old: str, new: str) -> str:
     return "has handled entries" if progress.claimed else ""
 
 
-def _option(name: str) -> str:
-    return f"group={json.dumps(name.partition('/')[2], ensure_ascii=False)}"
+def _option(old: str, new: str) -> str:
+    return f"group={json.dumps(old.partition('/')[2], ensure_ascii=False)}"
 
 
 GROUPS: Final = Kind(

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from celery import beat, signals
 from celery.schedules import crontab, schedule
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 
 from django_pgbus import current_slot, pause_schedule, recurring, run_schedule, task
@@ -29,6 +29,7 @@ from tests.contrib.celery.beat_schedule import NOON
 from tests.contrib.celery.beat_schedule import entries as entries
 from tests.processes.support import harness
 from tests.processes.support.harness import execute, until
+from tests.releases.deployed import deployed as deployed
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning")  # Celery 5.3 calls it.
@@ -57,6 +58,22 @@ def problems():
 
 def sent():
     return [payloads.decode(job.payload, ["json"]) for job in Message.objects.order_by("id")]
+
+
+def test_migrate_refuses_a_renamed_entry_beside_a_live_worker(deployed, entries):
+    entries({"mail": HOURLY})
+    deployed.deploy("")
+    entries({"hourly-mail": HOURLY})
+    with pytest.raises(CommandError, match=r'beat_schedule\["mail"\]'):
+        deployed.migrate("")
+
+
+@pytest.mark.parametrize("other", [{"args": ["es"]}, {"task": "send-report"}], ids=["other arguments", "other task"])
+def test_another_entry_in_place_of_a_removed_one_is_no_rename(deployed, entries, other):
+    entries({"mail": HOURLY})
+    deployed.deploy("")
+    entries({"other": {**HOURLY, **other}})
+    assert "Warning" not in deployed.migrate("")
 
 
 def test_each_slot_sends_a_new_message(db, entries):
