@@ -210,11 +210,13 @@ class Snooze(Exception):
 
 class TryLater(Exception):
     """
-    Raise this in a stream handler when a service that it needs is down. No attempt is counted.
+    Raise this when a service is down or asks you to wait. No attempt is counted.
 
-    The whole consumer group waits, and then handles the same entries again. It waits for `delay` (seconds or a timedelta,
-    at most a day), or by default a little longer each time, up to 30 seconds. `reason` is shown to operators meanwhile.
-    In a task or event handler, only that job is postponed, as with `Snooze`. If the task has a circuit breaker, it opens.
+    In a task or event handler, the job is postponed, as with `Snooze`. If the task has a circuit breaker, it opens. In a
+    stream handler, the whole consumer group waits, and then handles the same entries again. Operators see its `reason`.
+
+    The wait lasts for `delay` (seconds or a timedelta, at most a day), or by default a little longer each time.
+    `TryLater(60)` is short for `TryLater(delay=60)`. A string is always a reason, even "60".
     """
 
     MAX_DELAY = 86_400
@@ -222,13 +224,15 @@ class TryLater(Exception):
     reason = ""
     seconds: float | None = None
 
-    def __init__(self, reason: str = "", *, delay: float | timedelta | None = None) -> None:
+    def __init__(self, reason: str | float | timedelta = "", *, delay: float | timedelta | None = None) -> None:
+        super().__init__(reason)
+        if delay is None and not isinstance(reason, str) and as_seconds(reason) is not None:
+            reason, delay = "", reason
         seconds = None if delay is None else as_seconds(delay)
         if delay is not None and (seconds is None or not 0 <= seconds <= self.MAX_DELAY):
             raise ValueError(
                 f"TryLater expects a delay of 0 to {self.MAX_DELAY} seconds, as a number or a timedelta, "
                 f"got {short_repr(delay)}."
             )
-        super().__init__(reason)
         self.reason = str(reason)
         self.seconds = None if seconds is None else float(seconds)

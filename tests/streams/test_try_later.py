@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import threading
 from datetime import timedelta
 
@@ -296,6 +297,41 @@ def test_operators_see_the_backoff():
 def test_an_invalid_delay_is_refused(delay):
     with pytest.raises(ValueError, match="delay"):
         TryLater(delay=delay)
+
+
+@pytest.mark.parametrize("delay", [-1, float("nan"), timedelta(days=2)])
+def test_an_invalid_delay_is_not_taken_for_a_reason(delay):
+    with pytest.raises(ValueError, match="delay"):
+        TryLater(delay)
+
+
+@pytest.mark.parametrize(
+    ("error", "reason", "seconds"),
+    [
+        (TryLater(60), "", 60),
+        (TryLater(0), "", 0),
+        (TryLater(timedelta(seconds=1.5)), "", 1.5),
+        (TryLater(delay=60), "", 60),
+        (TryLater("down"), "down", None),
+        (TryLater(reason="down", delay=60), "down", 60),
+        (TryLater(429, delay=60), "429", 60),
+    ],
+)
+def test_the_first_argument_is_a_delay_or_a_reason(error, reason, seconds):
+    for copy in (error, pickle.loads(pickle.dumps(error))):
+        assert (copy.reason, copy.seconds) == (reason, seconds)
+
+
+def test_a_number_sets_the_wait_of_a_group():
+    @as_module_level
+    def handler(entry):
+        raise TryLater(HOUR)
+
+    a_stream(entries=1)
+    a_group(handler)
+    with heard(signals.group_backoff_started) as started:
+        run_consumer_groups()
+    assert [(one["reason"], one["delay"]) for one in started] == [("", 3600)]
 
 
 def test_the_longest_delay_of_an_exception_group_counts():
