@@ -26,7 +26,8 @@ class Breaker(models.Model):
     failed_id = models.BigIntegerField(null=True)  # the job that began this wait, until it is parked behind the others
     at_most = models.FloatField(null=True)  # the longest wait that the last failed job declared, if it is known
     # The `job`, `task`, `queue` and `exception` class of the failure that opened the breaker, if it is known. The
-    # message is not copied here, because only the job's arguments tell how to mask it.
+    # message is not copied here, because only the job's arguments tell how to mask it. The member `is_wait_requested`
+    # says whether the service has asked for the latest wait.
     cause = models.JSONField(null=True)
 
     class Meta:

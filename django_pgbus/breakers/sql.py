@@ -260,5 +260,18 @@ OPEN = Statement(
     """
 )
 
+# The open breakers that show an outage. A wait that the service has asked for is none, until the breaker has been open for
+# `at_most`. The probe after such a wait counts as part of it, so that the status does not change between two waits.
+OUTAGES = Statement(
+    sql=f"""
+    SELECT key, name, opened_at, {_SECONDS_OPEN} AS seconds, at_most, cause::text AS cause
+    FROM pgbus_breakers AS breaker
+    WHERE opened_at IS NOT NULL
+      AND (cause -> 'is_wait_requested' = 'true' AND {_SECONDS_OPEN} < at_most) IS NOT TRUE
+    ORDER BY key
+    LIMIT %(limit)s::int
+    """
+)
+
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.
 IN_USE = {"breakers": "EXISTS (SELECT FROM pgbus_breakers)"}

@@ -140,4 +140,4 @@ def dead_letters() -> Findings:
 
 def locks() -> Findings:
     """Say that no key has a problem. `merged()` replaces this finding if one has."""
-    yield Finding(Grade.OK, "locks", "no key is stuck or halted, and no circuit breaker is open")
+    yield Finding(Grade.OK, "locks", "no key is stuck or halted, and no circuit breaker shows an outage")

@@ -28,7 +28,7 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count, Delays
 from django_pgbus.reporting import health
 from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
-from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
+from django_pgbus.reporting.breakers import OpenBreakers, outages
 from django_pgbus.reporting.health import Part, Readings
 from django_pgbus.reporting.health.locks import HaltedKeys, halted_keys
 from django_pgbus.reporting.notes import LongJob, long_jobs
@@ -73,11 +73,11 @@ def _read_halted_keys() -> HaltedKeys:
 
 
 def _read_open_breakers() -> OpenBreakers:
-    """Return the open circuit breakers. Skip the query if an earlier part has found that none is open."""
+    """Return the breakers that show an outage. Skip the query if an earlier part has found that none is open."""
     row = already_read(_read_stopped_and_breakers)
     if row is not None and not row.has_open_breaker:
         return OpenBreakers([], Count(0))
-    return open_breakers()
+    return outages()
 
 
 def _read_awaited_code() -> list[AwaitedCode]:

@@ -23,7 +23,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.releases.lookalikes import Lookalike
 from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
-from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
+from django_pgbus.reporting.breakers import OpenBreakers, outages
 from django_pgbus.reporting.health import database, dead_letters, locks, missing_code, queues, renames, schedules
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import stats as stream_stats
@@ -55,7 +55,7 @@ PARTS: Final[dict[str, Part]] = {
     "parked": Part(_("parked jobs"), concurrency_stats.parked, pages=("blockedexecution",)),
     "code": Part(_("jobs that wait for new code"), awaited_code, pages=("blockedexecution",)),
     "halted": Part(_("halted keys"), lambda: locks.halted_keys(stopped_counts().halted), pages=("semaphore",)),
-    "breakers": Part(_("circuit breakers"), open_breakers, pages=("semaphore",)),
+    "breakers": Part(_("circuit breakers"), outages, pages=("semaphore",)),
     "stuck": Part(_("stuck locks"), locks.stuck_keys, pages=("semaphore", "uniquenesskey")),
     "dead": Part(_("dead letters"), dead_letters.dead_tasks, pages=("deadletter",)),
     "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, pages=("subscription",)),
