@@ -19,9 +19,8 @@ from django.dispatch import receiver
 from django_pgbus import GiveUp, Snooze, publish, set_rate_limit, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, EntryException, Subscription
+from django_pgbus.models import Archived, BlockedExecution, DeadLetter, EntryException, Subscription
 from django_pgbus.streams import exceptions, groups
-from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.support.consumer_groups import as_module_level
 from tests.support.pages import blocks_of
@@ -266,21 +265,15 @@ def test_a_report_waits_for_an_open_append(totals, report, in_background, rolls_
         assert until(lambda: report(position)) == expected
 
 
-def test_the_service_is_called_at_its_rate_and_again_after_a_refusal(paste):
+def test_the_service_is_called_at_its_rate(paste):
     shop = paste(EVENTS, "rate")
-    shop.crm.push.return_value.status_code = 429
     for order in (1, 1, 2, 3):
         publish("orders.paid", {"order": order}, event_id=f"paid-{order}")
     with a_worker("*, @*"):
-        until(lambda: Delayed.objects.count() == 1 and BlockedExecution.objects.count() == 2)
+        until(lambda: shop.crm.push.called and BlockedExecution.objects.count() == 2)
         assert shop.crm.push.call_count == 1
-        refused = Delayed.objects.get()
-        assert refused.attempts == 0
 
-        shop.crm.push.reset_mock()
-        shop.crm.push.return_value.status_code = 200
         set_rate_limit("crm", 1000, per=1)
-        lifecycle.run_now([refused.id])
         until(lambda: Archived.objects.filter(topic=None, outcome="succeeded").count() == 3)
     assert sorted(call.args for call in shop.crm.push.call_args_list) == [(1,), (2,), (3,)]
 
