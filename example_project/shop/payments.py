@@ -9,6 +9,7 @@ from decimal import Decimal
 from urllib.parse import urlsplit
 
 from django.conf import settings
+from django.db.models import F
 
 from shop.models import Customer, Order, Payment
 
@@ -20,16 +21,10 @@ class GatewayError(Exception):
 
 
 def charge(order: Order) -> Decimal:
-    """
-    Add the order to its customer's account and return the total charged so far.
-
-    This is an unlocked read-modify-write, so concurrent calls for one customer would lose an update. The concurrency
-    limit on `charge_customer` prevents that.
-    """
-    customer = Customer.objects.get(pk=order.customer_id)
-    customer.charged += order.amount
-    customer.save(update_fields=["charged"])
-    return customer.charged
+    """Add the order to its customer's account and return the total charged so far."""
+    customer = Customer.objects.filter(pk=order.customer_id)
+    customer.update(charged=F("charged") + order.amount)
+    return customer.get().charged
 
 
 def request_charge(order: Order) -> str:

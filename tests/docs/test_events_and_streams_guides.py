@@ -8,6 +8,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 from types import ModuleType, SimpleNamespace
 from unittest import mock
 
@@ -16,10 +17,10 @@ from django.apps.registry import Apps
 from django.db import connection, connections, models, transaction
 from django.dispatch import receiver
 
-from django_pgbus import GiveUp, Snooze, publish, set_rate_limit, subscribe
+from django_pgbus import Batch, GiveUp, Snooze, publish, report_progress, set_rate_limit, subscribe, task, workflows
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.models import Archived, BlockedExecution, DeadLetter, EntryException, Subscription
+from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, EntryException, Subscription
 from django_pgbus.streams import exceptions, groups
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.support.consumer_groups import as_module_level
@@ -36,6 +37,7 @@ pytestmark = COMMITTED
 DEPLOYING = "operations/deploying.md"
 EVENTS = "guides/events.md"
 PRIVACY = "operations/data-and-privacy.md"
+README = "../README.md"
 STREAMS = "guides/streams.md"
 STUCK_JOBS = "guides/stuck-jobs.md"
 
@@ -48,7 +50,7 @@ seen = []
 
 @pytest.fixture
 def paste(monkeypatch):
-    """Return a function that loads one example into an app with mock clients and the given models."""
+    """Return a function that loads one example, found by its mark or file, into an app with mock clients and models."""
     created = {}
     Subscription.objects.all().delete()  # those of the example project
 
@@ -58,13 +60,15 @@ def paste(monkeypatch):
             created[name] = type(name, (models.Model,), {"__module__": APP, "Meta": meta, **fields})
             with connection.schema_editor() as editor:
                 editor.create_model(created[name])
-        module = ModuleType(f"{APP}.{need}")
+        module = ModuleType(f"{APP}.{Path(need).stem}")
         module.__package__ = APP
         monkeypatch.setitem(sys.modules, APP, ModuleType(APP))
         monkeypatch.setitem(sys.modules, f"{APP}.clients", mock.Mock(spec=["crm", "accounting"]))
         monkeypatch.setitem(sys.modules, f"{APP}.models", SimpleNamespace(**created))
         monkeypatch.setitem(sys.modules, module.__name__, module)
-        (block,) = (block for block in blocks_of(page) if block.mark == f"need: {need}")
+        (block,) = (
+            block for block in blocks_of(page) if block.mark == f"need: {need}" or block.text.startswith(f"# {need}\n")
+        )
         exec(compile("\n" * block.line + block.text, f"docs/{block.page}", "exec"), vars(module))
         subscriptions.declare()
         return module
@@ -176,6 +180,61 @@ def final_totals(shop):
     return list(shop.Total.objects.order_by("customer").values_list("cents", flat=True))
 
 
+def around_updates(model, before=lambda: None, after=lambda: None):
+    """Call two functions around each `update()` of the model, which sends no signal."""
+    plain_update = models.QuerySet.update
+
+    def update(rows, **values):
+        if rows.model is not model:
+            return plain_update(rows, **values)
+        before()
+        count = plain_update(rows, **values)
+        after()
+        return count
+
+    return mock.patch.object(models.QuerySet, "update", update)
+
+
+@pytest.fixture(params=["guide", "readme"])
+def adding(request, paste, monkeypatch):
+    """Return the model of an example of totals, and a function that calls its handler with a cent for each given row."""
+    cents = models.IntegerField(default=0)
+    if request.param == "guide":
+        shop = paste(STREAMS, "totals", Total={"customer": models.IntegerField(unique=True), "cents": cents})
+        return shop.Total, lambda *rows: shop.add_up(
+            [SimpleNamespace(payload={"customer": row, "cents": 1}) for row in rows]
+        )
+    monkeypatch.setitem(sys.modules, "shop.models", SimpleNamespace(Account=None))
+    shop = paste(README, "shop/streams.py", Account={"cents": cents})
+    shop.Account = sys.modules[f"{APP}.models"].Account
+    return shop.Account, lambda row: shop.book(SimpleNamespace(payload={"account": row, "cents": 1}))
+
+
+@pytest.mark.parametrize("earlier", [0, 1], ids=["new row", "stored row"])
+def test_calls_with_different_keys_add_to_one_total(adding, in_background, earlier):
+    model, add = adding
+    if earlier:
+        add(7)
+    with transaction.atomic():
+        add(7)
+        other = in_background(transaction.atomic(add), 7)
+        until(lambda: is_blocking(own_pid()))
+    other.result()
+    assert model.objects.get().cents == earlier + 2
+
+
+@pytest.mark.parametrize("adding", ["guide"], indirect=True)
+def test_batches_with_opposite_orders_of_rows_do_not_deadlock(adding, in_background):
+    model, add = adding
+    with transaction.atomic():
+        add(7)
+        other = in_background(transaction.atomic(add), 8, 7)
+        until(lambda: is_blocking(own_pid()))
+        add(8)
+    other.result()
+    assert [total.cents for total in model.objects.all()] == [2, 2]
+
+
 def test_totals_are_exact_after_each_rebuild_under_traffic(totals, in_background):
     def sell():
         for number in range(100):
@@ -195,14 +254,13 @@ def test_totals_are_exact_after_each_rebuild_under_traffic(totals, in_background
 def test_a_rebuild_waits_for_a_call_that_has_written(totals, customer):
     has_written = threading.Event()
 
-    @receiver(models.signals.post_save, sender=totals.Total)
-    def wait_for_the_rebuild(**kwargs):
+    def wait_for_the_rebuild():
         if not has_written.is_set():
             has_written.set()
             until(lambda: is_blocking(own_pid()))
 
     totals.sales.append({"customer": customer, "cents": 1})
-    with a_stream_worker():
+    with around_updates(totals.Total, after=wait_for_the_rebuild), a_stream_worker():
         assert has_written.wait(TIMEOUT_SECONDS)
         totals.rebuild_totals()
         assert sum(final_totals(totals)) == 501
@@ -211,13 +269,12 @@ def test_a_rebuild_waits_for_a_call_that_has_written(totals, customer):
 def test_a_call_that_read_before_a_rebuild_is_rolled_back(totals):
     has_read, is_rebuilt = threading.Event(), threading.Event()
 
-    @receiver(models.signals.pre_save, sender=totals.Total)
-    def wait_for_the_rebuild(**kwargs):
+    def wait_for_the_rebuild():
         has_read.set()
         assert is_rebuilt.wait(TIMEOUT_SECONDS)
 
     totals.sales.append({"customer": 0, "cents": 1})
-    with a_stream_worker():
+    with around_updates(totals.Total, before=wait_for_the_rebuild), a_stream_worker():
         assert has_read.wait(TIMEOUT_SECONDS)
         totals.rebuild_totals()
         is_rebuilt.set()
@@ -244,7 +301,7 @@ def test_a_report_waits_for_a_dead_letter_although_the_lag_is_0(totals, report, 
     assert report(earlier) is None
     consume_stream(totals.sales)
     position = totals.sales.append({"customer": 1, "cents": 1})
-    with mock.patch.object(totals.Total, "save", side_effect=GiveUp):
+    with around_updates(totals.Total, before=mock.Mock(side_effect=GiveUp)):
         consume_stream(totals.sales, raise_failures=False)
     assert not totals.sales.lag("totals").entries
     assert (report(earlier), report(position)) == (501, None)
@@ -329,6 +386,121 @@ def test_erasing_events_removes_every_copy_of_one_customer(paste):
     assert shop.erase_events(is_anns) == 0
     assert not tables_with(ANN)
     assert tables_with(BOB) == places
+
+
+@task
+def export(customer, email, fails=False):
+    report_progress(1, 2, email)
+    logging.getLogger("shop").warning("Exporting %s", email)
+    if fails:
+        raise GiveUp(email)
+
+
+@task
+def take(value):
+    return value
+
+
+@task
+def book_trip(customer, email):
+    workflows.step("address", lambda: email)
+    workflows.on_cancel("release", (take, ["seat"]))
+    workflows.sleep("wait", 3600)
+
+
+@task
+def export_all():
+    return len(workflows.gather("exports", [(take, [ANN]), (take.using(queue_name="later"), [BOB])]))
+
+
+def test_erasing_finds_a_job_that_moves_between_tables(paste, in_background):
+    subscribe("customers.moved")(snooze)
+    shop = paste(PRIVACY, "erase_events")
+    publish("customers.moved", ANN)
+    publish("customers.moved", BOB, delay=3600)
+    has_moved = threading.Event()
+
+    def matches(data):
+        if not has_moved.is_set():
+            has_moved.set()
+            in_background(run_burst, "@*").result()
+            assert Delayed.objects.count() == 2
+        return is_anns(data)
+
+    assert shop.erase_events(matches) == 1
+    assert not tables_with(ANN)
+
+
+def test_erasing_covers_tasks_with_their_progress_and_logs(paste):
+    shop = paste(PRIVACY, "erase_events")
+    for customer in (ANN, BOB):
+        export.enqueue(**customer)
+        export.enqueue(**customer, fails=True)
+    run_burst("*")
+    for customer in (ANN, BOB):
+        take.enqueue([customer])
+    places = {"pgbus_messages", "pgbus_dead_letters", "pgbus_archive", "pgbus_job_logs", "pgbus_progress"}
+    assert tables_with(ANN) == places
+
+    assert [shop.erase_events(is_anns) for _ in range(2)] == [3, 0]
+    assert not tables_with(ANN)
+    assert tables_with(BOB) == places
+
+
+def test_erasing_finds_a_task_by_its_positional_arguments(paste):
+    shop = paste(PRIVACY, "erase_events")
+    for customer in (ANN, BOB):
+        export.enqueue(*customer.values())
+    assert shop.erase_events(lambda data: data.get("task") == export.module_path and data["args"][0] == 7) == 1
+    assert (tables_with(ANN), tables_with(BOB)) == (set(), {"pgbus_messages"})
+
+
+@pytest.mark.parametrize("is_finished", [False, True])
+def test_erasing_covers_a_batch_with_its_members_and_callbacks(paste, is_finished):
+    shop = paste(PRIVACY, "erase_events")
+    for customer in (ANN, BOB):
+        with Batch(customer["email"], properties=customer, on_finish=take):
+            take.enqueue(customer["email"])
+    if is_finished:
+        run_burst("*")
+    places = tables_with(BOB)
+    assert "pgbus_batches" in places
+
+    until(lambda: not shop.erase_events(is_anns))
+    assert not tables_with(ANN)
+    assert tables_with(BOB) == places
+
+
+def test_a_shared_batch_finishes_without_its_erased_member(paste):
+    shop = paste(PRIVACY, "erase_events")
+    with Batch("Everyone") as batch:
+        take.enqueue(ANN)
+        take.enqueue(BOB)
+    assert shop.erase_events(is_anns) == 1
+    run_burst("*")
+    progress = batch.progress()
+    assert (progress.succeeded, progress.failed, progress.outstanding) == (1, 1, 0)
+
+
+def test_an_erased_workflow_loses_its_steps_and_still_undoes_its_work(paste):
+    shop = paste(PRIVACY, "erase_events")
+    book_trip.enqueue(**ANN)
+    run_burst("*")
+    assert "pgbus_steps" in tables_with(ANN)
+    with a_worker("*"):
+        until(lambda: not shop.erase_events(is_anns))
+        until(Archived.objects.filter(task=take.module_path, outcome="succeeded").exists)
+    assert not tables_with(ANN)
+
+
+def test_erasing_keeps_a_child_until_its_parent_has_the_result(paste):
+    shop = paste(PRIVACY, "erase_events")
+    parent = export_all.enqueue()
+    run_burst("default")
+    assert [shop.erase_events(is_anns) for _ in range(2)] == [1, 1]
+    with a_worker("*"):
+        until(Archived.objects.filter(id=parent.id, outcome="succeeded").exists)
+    assert [shop.erase_events(is_anns) for _ in range(2)] == [1, 0]
 
 
 def test_erasing_events_covers_routed_entries(paste):

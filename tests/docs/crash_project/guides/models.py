@@ -77,8 +77,6 @@ def stop_after_a_write(instance, update_fields, **kwargs):
         case Order() if update_fields:
             Write.objects.create(subject=f"order {instance.pk}", value=instance.status)
             await_kill("guides.streams.set_status")
-        case Total() if instance.cents:
-            await_kill("guides.streams.add_up")
         case Payout(status="failed"):
             await_kill("blog.handlers.update_payout")
         case Post():
@@ -87,5 +85,17 @@ def stop_after_a_write(instance, update_fields, **kwargs):
             await_kill("guides.tasks_page.open_account")
         case User():
             await_kill("guides.workflows.sign_up")
-        case _ if instance._meta.label == "shop.Account" and instance.cents:
-            await_kill("shop.streams.book")
+
+
+ADDED_UP_BY = {"guides.Total": "guides.streams.add_up", "shop.Account": "shop.streams.book"}
+plain_update = models.QuerySet.update
+
+
+def update_and_stop(rows, **values):
+    count = plain_update(rows, **values)
+    if handler := ADDED_UP_BY.get(rows.model._meta.label):
+        await_kill(handler)
+    return count
+
+
+models.QuerySet.update = update_and_stop  # update() sends no signal, and the README defines its own model.
