@@ -122,7 +122,7 @@ class Settings:
     )
     IDEMPOTENCY_TTL: float = _setting(
         7 * 86400.0,
-        "How long pgbus remembers that an idempotent handler has processed an event.",
+        "How long pgbus remembers that a handler has processed an event, in order to skip duplicates.",
         unit="s",
         kind="duration",
         low=0,

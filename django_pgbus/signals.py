@@ -325,15 +325,15 @@ event_processed = Signal()  # delivery, seconds
 # A handler failed. `delay` is the number of seconds until the next attempt, or None if there is none.
 event_failed = Signal()  # delivery, exception, delay, traceback, exc_info
 
-# An idempotent handler skipped an event that it has already handled or is handling. `reason` is "owned", "completed" or
+# A handler skipped an event that it has already handled or is handling. `reason` is "owned", "completed" or
 # "cached". `age` is the seconds since the handler claimed the event ("owned") or completed it ("completed"), or None.
 event_skipped = Signal()  # delivery, reason, age
 
-# An idempotent handler's job was delayed, without counting an attempt, because an earlier run for the same event may
+# A handler's job was delayed, without counting an attempt, because an earlier run for the same event may
 # still be in progress.
 event_waits = Signal()  # delivery, delay
 
-# An idempotent handler took over an event that an unresponsive worker had claimed `age` seconds ago.
+# A handler took over an event that an unresponsive worker had claimed `age` seconds ago.
 claim_taken_over = Signal()  # delivery, age
 
 # An app's handlers, streams, tasks or schedules module could not be imported.

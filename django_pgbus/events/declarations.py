@@ -129,11 +129,8 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
 
 
 def _work(old: str, new: str) -> str:
-    view = known.view()
-    names = lookalikes.all_names(view, HANDLERS.name, old)
-    declared = (release.declared(HANDLERS.name) for release in view.releases)
-    has_claims = any(one[name].terms["idempotent"] for one in declared for name in names & one.keys())
-    search = sql.WORK_OF_HANDLER.row(handlers=sorted(names), has_claims=has_claims, limit=MAX_SEARCHED)
+    names = lookalikes.all_names(known.view(), HANDLERS.name, old)
+    search = sql.WORK_OF_HANDLER.row(handlers=sorted(names), limit=MAX_SEARCHED)
     if search.is_found:
         return "has waiting jobs, dead letters or claims"
     return "may have jobs or claims, of which there are too many to search" if search.is_cut_short else ""

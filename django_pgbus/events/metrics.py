@@ -24,8 +24,7 @@ def read_events(readings: Readings) -> None:
 
 CLAIMS: Final = Metric(
     "pgbus_event_claims",
-    "Claims that idempotent handlers hold on events, by state: running, silent (the worker is unresponsive) or "
-    "completed.",
+    "Claims that handlers hold on events, by state: running, silent (the worker is unresponsive) or completed.",
     ("state",),
     bounded=True,
 )

@@ -17,6 +17,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.events import sql
+from django_pgbus.events.digests import digest_of
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.text_ids import id_from_text, text_to_store
 from django_pgbus.events.topics import check_topic, lookups
@@ -43,6 +44,11 @@ class _JobOptions(NamedTuple):
 
     priority: int | None = None  # None: each subscription's own priority
     delay: timedelta | None = None
+    has_callers_ids: bool = False
+
+    def digest(self, topic: str, body: str) -> str | None:
+        """Return what identifies an exact repeat of an event, or None for a new id, which cannot be repeated."""
+        return digest_of(topic, body) if self.has_callers_ids else None
 
 
 def publish(
@@ -64,9 +70,9 @@ def publish(
     correlation_id: links related events. Inside a handler, it defaults to the correlation id of the event being handled.
     priority: from -100 to 100. It defaults to the priority of each subscription.
     delay: how long to wait before the handlers run, in seconds or as a timedelta.
-    event_id: pass the same id when you publish an event again, so that idempotent handlers process it only once. It is
-        a UUID or a non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string.
-        Events on different topics are different events, even if they have the same id.
+    event_id: pass the same id when you publish an event again, so that handlers skip the repeat. It is a UUID or a
+        non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string. A repeat has
+        the same id, topic and payload. An idempotent handler compares only the id and the topic.
 
     Invalid arguments raise InvalidTopic, InvalidPayload, TypeError or ValueError before any SQL runs. InvalidPayload
     names the value that cannot be stored.
@@ -156,6 +162,7 @@ def _publish(
     options = _JobOptions(
         priority=None if priority is None else checked_priority(priority),
         delay=_checked_delay(delay),
+        has_callers_ids=callers_ids is not None,
     )
 
     headers_json = _encode_headers(headers, correlation_id)
@@ -191,7 +198,7 @@ def _store_and_signal(
 ) -> list[int]:
     """Return the number of jobs that each event has got. `bodies` are the complete JSON documents to store."""
     if len(ids) == 1 and options.delay is None:
-        counts = [_store_one(ids[0], topics[0], bodies[0], options.priority)]
+        counts = [_store_one(ids[0], topics[0], bodies[0], options)]
     elif len(chunks := pieces(bodies, MAX_EVENTS_PER_STATEMENT)) <= 1:
         counts = _store_many(ids, topics, bodies, options)
     else:
@@ -207,11 +214,17 @@ def _store_and_signal(
     return counts
 
 
-def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
+def _store_one(id: UUID, topic: str, body: str, options: _JobOptions) -> int:
     """Insert the jobs of one event without a delay, wake workers after the commit, and return the number of jobs."""
     prefixes, suffixes = lookups(topic)
     rows = sql.PUBLISH_ONE.tuples(
-        id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
+        id=str(id),
+        topic=topic,
+        payload=body,
+        prefixes=prefixes,
+        suffixes=suffixes,
+        priority=options.priority,
+        digest=options.digest(topic, body),
     )
     # The notification tells workers at which position the new jobs begin, for each level (a queue and a priority).
     lowest_positions: dict[Level, int] = {}
@@ -231,6 +244,7 @@ def _store_many(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str
         payloads=texts(bodies),
         prefixes=[prefixes for prefixes, _ in topic_lookups],
         suffixes=[suffixes for _, suffixes in topic_lookups],
+        digests=list(map(options.digest, topics, bodies)),
         priority=options.priority,
         delay=options.delay,
     )

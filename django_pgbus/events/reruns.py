@@ -17,7 +17,7 @@ from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.events.handlers import Handler, handler_named
 from django_pgbus.formats import document
 from django_pgbus.jobs import stats
-from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.constraints import Constraints, parse_or_empty
 from django_pgbus.jobs.inserting import Allocation
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
@@ -72,7 +72,8 @@ def was_completed(job: JobDetails, handler: Handler) -> bool:
     if job.state == "succeeded":
         return True
     assert job.event_id is not None
-    _, claim = processed_events.find_stored(job.event_id, job.topic, handler.stored_name, job.payload)
+    digest = parse_or_empty(job.constraints).event_digest
+    _, claim = processed_events.find_stored(job.event_id, job.topic, handler.stored_name, job.payload, digest)
     return claim is not None and claim.completed
 
 
@@ -90,8 +91,7 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     Locks: processed_events.
     """
     assert job.event_id is not None
-    # Reruns wait for each other through a claim, and only a job that is marked as idempotent takes one. So mark the job
-    # even if its handler is not idempotent.
+    # Reruns wait for each other through a claim, so mark the job as idempotent even if its handler is not.
     constraints = Constraints(idempotent=True)
     if is_repeat or not handler.idempotent:
         # This marks the job as a rerun, so that it is not skipped as a duplicate.

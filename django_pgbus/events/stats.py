@@ -17,6 +17,7 @@ from uuid import UUID
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
 from django_pgbus.events.handlers import handlers as declared_handlers
+from django_pgbus.events.processed_events import without_digest
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -307,7 +308,7 @@ def _named_handlers(text: str) -> list[str]:
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:
-    return [ClaimStats(**row._asdict()) for row in rows]
+    return [ClaimStats(**row._asdict() | {"handler": without_digest(row.handler)}) for row in rows]
 
 
 def _lease_interval() -> str:

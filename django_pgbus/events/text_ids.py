@@ -11,7 +11,7 @@ from django_pgbus.tasks import tenant_keys
 from django_pgbus.utils.reprs import escaped
 
 MAX_SHOWN_CHARACTERS: Final = 200
-# Never change this: the same string would get a new id, and idempotent handlers would handle its event again.
+# Never change this: the same string would get a new id, and handlers would handle its event again.
 _ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")
 # UUID() alone also accepts misplaced hyphens, and would give different strings one id.
 _UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)

@@ -12,6 +12,7 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.conf import ANY_EVENT_QUEUE
 from django_pgbus.events import handlers, subscriptions
+from django_pgbus.events.digests import digest_of
 from django_pgbus.events.event import Event
 from django_pgbus.events.handlers import Handler, event_queue
 from django_pgbus.events.publishing import encode_payload
@@ -89,14 +90,18 @@ def published(pattern: str = "#") -> list[Event]:
     """
     Return the published events whose topic matches `pattern`, oldest first. Events without subscribers are not listed.
 
-    Each event appears once. Its `attempt` is the number of times that its first handler has run.
+    Each event appears once, even if it was repeated with the same id and payload. Its `attempt` is the number of times that
+    its first handler has run.
     """
     compiled(pattern)  # Reject an invalid pattern even if nothing was published.
     events: dict[tuple[Any, str], Event] = {}
     for row in sql.PUBLISHED.rows():  # one row for each event and handler
-        if (row.event_id, row.topic) not in events and matches(pattern, row.topic):
-            body, headers = decode_event_leniently(row.payload)
-            events[row.event_id, row.topic] = Event(
+        if not matches(pattern, row.topic):
+            continue
+        body, headers = decode_event_leniently(row.payload)
+        key = row.event_id, digest_of(row.topic, row.payload)
+        if key not in events:
+            events[key] = Event(
                 id=row.event_id,
                 topic=row.topic,
                 payload=body,

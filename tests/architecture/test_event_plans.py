@@ -147,6 +147,7 @@ def published(topics):
         "payloads": texts(['{"payload":null,"headers":{}}'] * len(topics)),
         "prefixes": [prefixes for prefixes, _ in found],
         "suffixes": [suffixes for _, suffixes in found],
+        "digests": [None] * len(topics),
         "priority": None,
         "delay": None,
     }
@@ -162,7 +163,7 @@ def test_publishing_finds_subscriptions_by_the_first_and_last_topic_words(planne
     if number == 1:
         prefixes, suffixes = lookups(topics[0])
         one = {"id": uuid.uuid4(), "topic": topics[0], "payload": "{}", "prefixes": prefixes, "suffixes": suffixes}
-        found += planner.do(explained, events_sql.PUBLISH_ONE.sql, one | {"priority": None})
+        found += planner.do(explained, events_sql.PUBLISH_ONE.sql, one | {"priority": None, "digest": None})
     assert {columns for _, columns in planner.do(scans, found, "pgbus_subscriptions")} == {"prefix, suffix"}
 
 

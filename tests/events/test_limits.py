@@ -109,11 +109,25 @@ class Class:
 @subscribe("limited.async", idempotent=True)
 async def asynchronous(event):
     seen.append((event.payload["id"], [slot.key async for slot in Slot.objects.all()]))
+    if ERRORS:
+        raise ERRORS.pop(0)
 
 
-@limits_concurrency(to=2, on_retry="release")
+@limits_concurrency(to=2)
 @subscribe("limited.keyless", backoff=60)
 def keyless(event):
+    handle(event)
+
+
+@limits_concurrency(to=1, key=payout, on_retry="hold")
+@subscribe("limited.holding", max_attempts=2, backoff=60)
+def holding(event):
+    handle(event)
+
+
+@subscribe("limited.holding.idempotent", idempotent=True, transactional=True, max_attempts=2, backoff=60)
+@limits_concurrency(to=1, key=payout, on_retry="hold")
+def holding_idempotent(event):
     handle(event)
 
 
@@ -166,6 +180,7 @@ def transactional(event): ...
 
 
 SYNC = ["limited.above", "limited.below", "limited.wrapped", "limited.class"]
+HOLDING = ["limited.holding", "limited.holding.idempotent"]
 
 
 @pytest.fixture(autouse=True)
@@ -235,7 +250,10 @@ def test_the_limit_of_a_subclass_leaves_its_base_class_alone():
     base = type("Base", (), {"handle": lambda self, event: None})
     subscribe("limited.base")(base)
     subscribe("limited.sub")(limits_concurrency(to=3)(type("Sub", (base,), {})))
-    assert (handlers[f"{__name__}.Base"].limit, handlers[f"{__name__}.Sub"].limit) == (None, Limit(to=3))
+    assert (handlers[f"{__name__}.Base"].limit, handlers[f"{__name__}.Sub"].limit) == (
+        None,
+        Limit(to=3, on_retry="release"),
+    )
 
 
 # --- running ------------------------------------------------------------------------------------------
@@ -264,8 +282,29 @@ def test_the_key_of_an_async_handler_is_computed_in_a_job_thread():
     assert_nothing_is_held()
 
 
-@pytest.mark.parametrize("topic", SYNC)
-def test_a_retry_keeps_its_slot_while_the_next_event_waits(topic):
+@pytest.mark.parametrize("topic", [*SYNC, "limited.async", "limited.tenant"])
+@pytest.mark.parametrize("tenant", [None, "acme"])
+def test_a_failed_event_frees_its_slot_until_its_retry(settings, topic, tenant):
+    settings.PGBUS = {"MIDDLEWARE": [f"{__name__}.Tenant"] if tenant else []}
+    ERRORS.append(OSError())
+    with mock.patch.object(Tenant, "selected", tenant):
+        for state in ("paid", "created"):
+            publish(topic, {"id": 1, "state": state})
+    assert [run.event.payload["state"] for run in deliver()] == ["paid", "created"]
+    assert_nothing_is_held()
+
+    assert [run.event.attempt for run in deliver(include_delayed=True)] == [2]
+    assert [len(slots) for _, slots in seen] == [1, 1, 1]
+    assert outcomes() == ["succeeded"] * 2
+    assert_nothing_is_held()
+
+
+def test_a_task_holds_its_slot_by_default():
+    assert pay.limit.bind("payout-1", "").on_retry == "hold"
+
+
+@pytest.mark.parametrize("topic", HOLDING)
+def test_with_hold_a_retry_keeps_its_slot_while_the_next_event_waits(topic):
     ERRORS.append(OSError())
     for id in (1, 1, 2):
         publish(topic, {"id": id})
@@ -279,7 +318,7 @@ def test_a_retry_keeps_its_slot_while_the_next_event_waits(topic):
     assert_nothing_is_held()
 
 
-def test_a_retry_can_release_its_slot_and_the_default_key_is_the_handler():
+def test_a_retry_releases_its_slot_and_the_default_key_is_the_handler():
     ERRORS.append(OSError())
     publish("limited.keyless", {"id": 1})
     deliver()
@@ -407,7 +446,7 @@ def test_the_key_function_runs_in_the_tenant_of_the_event(settings):
 # --- operators ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("topic", ["limited.above", "limited.below"])
+@pytest.mark.parametrize("topic", HOLDING)
 @pytest.mark.parametrize("state", ["running", "ready", "delayed"])
 def test_cancelling_the_holder_lets_the_next_event_run(topic, state):
     if state == "delayed":
@@ -481,7 +520,7 @@ def test_an_event_shows_that_its_job_waits_for_a_slot(admin_client, topic, key):
 def test_no_circuit_breaker_is_suggested_for_a_handler():
     ERRORS.append(OSError())
     for _ in range(2):
-        publish("limited.above", {"id": 1})
+        publish("limited.holding", {"id": 1})
     deliver()
     [note] = notes.retry_notes()
     assert "pgbus pause --key" in note

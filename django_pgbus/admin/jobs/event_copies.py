@@ -114,9 +114,8 @@ def _event_part(job: Any, name: str) -> Any:
 def _event_fields(job: Any) -> tuple[str, ...]:
     """Return the fields that describe a job's event and its handler."""
     fields = ["rerun_text", "topic_text"] if rerun_in(job.payload) else ["topic_text"]
-    # A copy has constraints in two cases: its handler is idempotent, or an operator has used "Run again" on it. Only
-    # the first case gets the field that says "idempotent".
-    if job.constraints is not None and not is_rerun(job.constraints):
+    # A rerun is marked as idempotent even if its handler is not.
+    if job.view.constraints.idempotent and not is_rerun(job.constraints):
         fields.append("counts_once")
     if job.view.external_id:
         fields.append("external_id")

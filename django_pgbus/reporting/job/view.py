@@ -113,7 +113,9 @@ class JobView(Contents):
         """Return the id of the job that has handled, or is handling, the event of this skipped job, if it is known."""
         if self.job.state != "skipped" or self.job.event_id is None:
             return None
-        return processed_events.holder_of(self.job.event_id, self.job.topic, self.job.task, self.job.payload)
+        return processed_events.holder_of(
+            self.job.event_id, self.job.topic, self.job.task, self.job.payload, self.constraints.event_digest
+        )
 
     @property
     def parent(self) -> int | None:

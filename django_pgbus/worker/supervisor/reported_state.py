@@ -32,8 +32,8 @@ class HeldJob(NamedTuple):
     suspect: bool
     running: bool | None = None  # from the scoreboard alone, and None if that is not reliable
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `DeliveryIdentity`
-    # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
-    # idempotent handler's claim on its event. It is "mark" if the claim has recorded the job's start in advance.
+    # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for a
+    # handler's claim on its event. It is "mark" if the claim has recorded the job's start in advance.
     constraint: str | None = None
 
     @property

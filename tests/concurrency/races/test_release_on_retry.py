@@ -99,7 +99,7 @@ def test_a_job_that_is_parked_while_the_failure_commits_gets_the_slot():
     assert slots() == {second: 1}
 
 
-@pytest.mark.parametrize("terms", [{"on_retry": "release", "ordered": True}, {"on_retry": "free"}, {"on_retry": None}])
+@pytest.mark.parametrize("terms", [{"on_retry": "release", "ordered": True}, {"on_retry": "free"}, {"on_retry": False}])
 def test_invalid_terms_are_refused(terms):
     with pytest.raises(InvalidTask):
         Limit(to=1, **terms).validate()
