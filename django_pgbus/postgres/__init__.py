@@ -7,6 +7,7 @@ They know nothing of jobs. The SQL of each subject is in the `sql` modules of it
 - `LOCK_ORDER` is the order in which all pgbus transactions lock tables.
 - `retrying` reruns a transaction after a deadlock, a serialization failure or a lock timeout.
 - `idle_transactions.py` ends the transactions of a frozen worker.
+- `pinning.py` keeps a transactional job from replacing its connection.
 - `own_connection.py` gives a worker thread a dedicated connection.
 - `listen.py` waits for notifications.
 """

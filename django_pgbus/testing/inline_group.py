@@ -24,6 +24,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.postgres.pinning import pinned_connection
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer
@@ -267,6 +268,8 @@ class InlineGroup:
         if self.consumer.is_async:
             # async_to_sync() runs the handler's ORM calls in this thread, so they use the test's connections.
             handler = async_to_sync(handler)
+        if self.consumer.transactional:  # The worker's own check raises outside `wrapper`, which could not record it.
+            handler = pinned_connection(database())(handler)
 
         def wrapper(entry_or_batch: Any) -> Any:
             try:

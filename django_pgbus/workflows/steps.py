@@ -33,6 +33,7 @@ from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.idle_transactions import idle_timeout
+from django_pgbus.postgres.pinning import pinned_connection
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.queues.message import current_job
@@ -337,7 +338,11 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
         is_in_function = False
         try:
             with transaction.atomic(using=database()):
-                with restore_connections(database()), refusing_uncovered_writes(name, DEFAULT_DB_ALIAS):
+                with (
+                    restore_connections(database()),
+                    pinned_connection(database()),
+                    refusing_uncovered_writes(name, DEFAULT_DB_ALIAS),
+                ):
                     is_in_function = True
                     value = func()
                     is_in_function = False

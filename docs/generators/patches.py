@@ -84,7 +84,8 @@ def page() -> str:
         names_by_owner: dict[str, list[str]] = {}
         for patch in PATCHES:
             if patch.group == group:
-                names_by_owner.setdefault(patch.owner.replace(":", "."), []).extend(patch.names.split())
+                names = names_by_owner.setdefault(patch.owner.replace(":", "."), [])
+                names += [name for name in patch.names.split() if name not in names]
         listed = ", ".join(f"`{owner}` ({code_list(names)})" for owner, names in names_by_owner.items())
         rows.append((f"`{group}`" if group else "No group", listed))
     return "\n\n".join([INTRO, LIST_INTRO, table(("Group", "Attributes"), rows), DISABLING])
