@@ -397,6 +397,16 @@ def test_a_claim_of_any_tenant_refuses_the_rename(app, suffix, is_refused):
     assert (refusal if is_refused else type(app).migrate)(app, rename.new())
 
 
+def test_a_claim_of_a_handler_that_is_not_idempotent_refuses_the_rename(app):
+    old, new = (HANDLER.format(name).replace("idempotent=True", "idempotent=False") for name in ("audit", "log"))
+    rename = Rename("yard.tasks.audit", "yard.tasks.log", old, new)
+    worker = app.deploy(rename.old)
+    publish("a", event_id="webhook-1")
+    deliver_published()
+    stop(worker)
+    assert refusal(app, rename.new())
+
+
 def test_only_a_backlog_of_events_that_is_too_long_to_search_refuses_the_rename(app, monkeypatch):
     rename = RENAMES["renamed handler"]
     stop(app.deploy(rename.old))
