@@ -386,7 +386,8 @@ def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcome
     ("ending", "lease", "idle_seconds", "warnings"),
     [
         ("failure", SHORT_SECONDS, SHORT_SECONDS * 10, 1),  # An idle task does not make the run overdue.
-        ("failure", LONG_SECONDS, SHORT_SECONDS, 1),
+        ("failure", SHORT_SECONDS * 3, SHORT_SECONDS, 1),
+        ("timeout", LONG_SECONDS, SHORT_SECONDS, 1),
         ("return", LONG_SECONDS, LONG_SECONDS, 0),
     ],
 )
