@@ -66,9 +66,9 @@ class Statement:
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
         """Run the statement, and return what `read` takes from its cursor."""
         connection = connections[database()]
-        # Only a worker's dedicated connections have cached cursors, which are useless after a reconnect.
+        # Only a worker's dedicated connections have cached cursors.
         cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
-        if cursors is not None and cursors.session is connection.connection:
+        if cursors is not None and cursors.is_usable():
             return cursors.run(self.sent, params or None, read)
 
         with connection.cursor() as cursor:
@@ -109,7 +109,7 @@ def statements_are_prepared() -> bool:
     """Return whether this thread's connection prepares its statements, as a dedicated one does without a pooler."""
     connection = connections[database()]
     cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
-    return cursors is not None and cursors.session is connection.connection
+    return cursors is not None and cursors.is_usable()
 
 
 def migrate_command(alias: str) -> str:
@@ -182,7 +182,17 @@ class CursorCache:
     def __init__(self, connection: Any) -> None:
         self.session = connection.connection
         self._connection = connection
+        self._lasting_wrappers = list(connection.execute_wrappers)
         self._cursors: dict[str, Any] = {}
+
+    def is_usable(self) -> bool:
+        """
+        Return False after a reconnect, and under an execute wrapper that the session did not begin with.
+
+        A signal receiver may enter a wrapper that adds a command, and PostgreSQL cannot prepare two commands as one.
+        """
+        is_same_session = self.session is self._connection.connection
+        return is_same_session and self._connection.execute_wrappers == self._lasting_wrappers
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
         """

@@ -9,11 +9,13 @@ from django.db import connection, connections
 from django.db.backends.postgresql.base import DatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from django_pgbus.models import Message
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs
+from tests.jobs import note
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 
@@ -109,6 +111,27 @@ def test_our_statements_are_prepared_while_the_projects_keep_their_binding():
     assert Statement(sql="SELECT %(n)s::int AS answer").row(n=42).answer == 42
     execute("SET lock_timeout = %s", ["7s"])
     assert ("SELECT $1::int AS answer",) in execute("SELECT statement FROM pg_prepared_statements")
+
+
+def audit(send, sql, params, many, context):
+    """Put a command before each statement, as django-pghistory does before each write."""
+    result = send(f"SELECT set_config('audit.source', 'alerts', true); {sql}", params, many, context)
+    while context["cursor"].nextset():
+        pass
+    return result
+
+
+def test_a_receiver_can_enqueue_under_a_wrapper_that_adds_a_command():
+    loop = ConnectedLoop()
+    loop.part = "test"
+    loop.connect()
+    note.enqueue(1)  # The statement now has a cached cursor.
+    with connection.execute_wrapper(audit):
+        note.enqueue(2)
+    assert Message.objects.count() == 2
+
+    assert Statement(sql="SELECT %(n)s::int AS later").row(n=1).later == 1
+    assert ("SELECT $1::int AS later",) in execute("SELECT statement FROM pg_prepared_statements")
 
 
 @pytest.mark.parametrize("change", ["credentials", "application_name"])
