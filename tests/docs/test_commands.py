@@ -327,6 +327,7 @@ def test_a_secret_key_is_released_by_its_reference(shop, command):
 def test_the_check_fails_until_a_rename_is_remedied(deployed, command):  # noqa: F811
     handler = "@subscribe('orders.created')\ndef {}(event): ...\n"
     stored.stop_workers(deployed.deploy(handler.format("audit")))
+    publish("orders.created")
     worker = deployed.start(handler.format("log"))
     assert "yard.tasks.log" in run(command, code=1)
     stored.stop_workers(worker)
