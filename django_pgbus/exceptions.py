@@ -227,7 +227,8 @@ class TryLater(Exception):
     def __init__(self, reason: str | float | timedelta = "", *, delay: float | timedelta | None = None) -> None:
         super().__init__(reason)
         if delay is None and not isinstance(reason, str) and as_seconds(reason) is not None:
-            reason, delay = "", reason
+            delay = reason
+            reason = ""
         seconds = None if delay is None else as_seconds(delay)
         if delay is not None and (seconds is None or not 0 <= seconds <= self.MAX_DELAY):
             raise ValueError(
