@@ -193,7 +193,9 @@ def test_a_running_copy_holds_up_no_other_change():
         publish("repeats.sync", state, event_id="a")
     picked = pick_up(take())
     assert (len(picked.taken), len(picked.skipped)) == (2, 1)
-    assert all(map(excludes_others, picked.taken))
+    assert not any(
+        map(excludes_others, picked.taken)
+    )  # They are neither aborted in an outage nor kept after a failure.
     for delivery in picked.taken:
         run(delivery)
     assert seen == ["paid", "shipped"]
