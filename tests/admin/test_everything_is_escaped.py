@@ -63,6 +63,7 @@ TEXTS: Final = """
 """
 DOCUMENTS: Final = {
     "apps": [EVIL],
+    "replacements": {EVIL: "2000-01-01"},
     "cause": {"job": 1, "task": EVIL, "queue": EVIL, "exception": EVIL},
     "declarations": {"task": {EVIL: [EVIL, {}, EVIL, [EVIL]]}},
     "payload": {"args": [EVIL], "kwargs": {EVIL: {EVIL: [EVIL]}}, "payload": {EVIL: EVIL}, "headers": {EVIL: EVIL}},
