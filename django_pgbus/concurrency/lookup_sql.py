@@ -1,47 +1,18 @@
 """The read-only statements behind `lookup.py`. Each reads a bounded number of rows."""
 
+from django_pgbus.jobs.tenant_sql import JOB_TENANT, TENANT_NAMES
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import ALL_JOB_TABLES
 
 # The columns that `results.stored()` needs and that every table of jobs has.
 _COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attempts, enqueued_at, errors::text AS errors"
-_PAYLOADS = "SELECT id, payload::text AS payload FROM {} WHERE id = ANY (%(ids)s::bigint[])"
 _NOT_RUNNING = "NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, NULL::uuid AS worker"
-
-
-def _safe_json(text: str) -> str:
-    r"""
-    Return SQL that casts the expression `text` to json, with its Unicode escapes disabled.
-
-    PostgreSQL's JSON operators fail on some escapes, such as `\u0000`. That one becomes the harmless `\/u0000`.
-    """
-    return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
-
-
-# The tenant that `job` stores in its payload, under the name of the tenants' `middleware`. It is '' for the public schema.
-_JOB_TENANT = f"coalesce({_safe_json('job.payload')} -> 'context' ->> %(middleware)s::text, '')"
-
-# A payload may spell the tenant's name with or without Unicode escapes. `_safe_json()` garbles the escapes, so the wanted
-# name is compared both as it is and garbled in the same way.
-# `#>> '{}'` converts a JSON string to text.
-_PLAIN_NAME = "%(tenant)s::text"  # such as müller
-_ESCAPED_NAME = _safe_json("%(tenant_json)s::json::text") + " #>> '{}'"  # such as m/u00fcller
 
 # Whether `job` belongs to the wanted tenant. `middleware` is NULL in a project without tenants.
 _OF_TENANT = f"""(
     %(middleware)s::text IS NULL
-    OR {_JOB_TENANT}
-       IN ({_PLAIN_NAME}, {_ESCAPED_NAME})
+    OR {JOB_TENANT}
+       IN ({TENANT_NAMES})
 )"""
-
-# Those of the jobs that belong to another tenant. The jobs of the public schema are left out.
-OF_OTHER_TENANTS = Statement(
-    sql=f"""
-    SELECT job.id
-    FROM ({" UNION ALL ".join(_PAYLOADS.format(table) for table in ALL_JOB_TABLES)}) AS job
-    WHERE {_JOB_TENANT} NOT IN ('', {_PLAIN_NAME}, {_ESCAPED_NAME})
-    """
-)
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.

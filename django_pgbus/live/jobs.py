@@ -22,7 +22,6 @@ from django.template import loader
 from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
-from django_pgbus.concurrency.lookup import of_other_tenants
 from django_pgbus.jobs import operations, replaced
 from django_pgbus.live import hub, responses, sql
 from django_pgbus.live.rendering import ViewContext
@@ -30,7 +29,7 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.tenants import public_schema
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
-from django_pgbus.tasks import results, tenant_keys
+from django_pgbus.tasks import results, tenant_ids, tenant_keys
 from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
@@ -61,7 +60,7 @@ def job_response(
     rendered `template`, to which `context` adds variables. Only a template can show the return value and the errors.
 
     This function checks no permission, so your view must decide who may follow the job. With django-tenants, the
-    status of another tenant's job is `UNKNOWN`.
+    status of another tenant's job or batch is `UNKNOWN`.
     """
     last_id = request.headers.get("Last-Event-ID", "")
     subject = _subject(job_id)._replace(tenant=_tenant_of(request))
@@ -155,12 +154,12 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
 def _hidden_from_tenant(
     subjects: Collection[Subject], readings_by_source: Mapping[Any, Mapping[str, external.Reading]]
 ) -> Iterator[Subject]:
-    """Yield the subjects that include another tenant's job. This costs one query per tenant."""
+    """Yield the subjects that include another tenant's job or batch. This costs one query per tenant."""
     ids_by_tenant: dict[str, dict[Subject, set[int]]] = {}
     for subject in subjects:
         if not subject.tenant:
             continue
-        ids = set(subject.jobs)
+        ids = set(subject.jobs) if subject.batch is None else {subject.batch}
         if followed := subject.followed:
             readings = readings_by_source[followed.source]
             ids = {job_id for id in followed.ids if id in readings and (job_id := readings[id].job_id)}
@@ -168,7 +167,7 @@ def _hidden_from_tenant(
             ids_by_tenant.setdefault(subject.tenant, {})[subject] = ids
 
     for tenant, ids_by_subject in ids_by_tenant.items():
-        foreign_ids = of_other_tenants(set().union(*ids_by_subject.values()), tenant)
+        foreign_ids = tenant_ids.of_other_tenants(set().union(*ids_by_subject.values()), tenant)
         yield from (subject for subject, ids in ids_by_subject.items() if ids & foreign_ids)
 
 

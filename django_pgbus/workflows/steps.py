@@ -38,7 +38,7 @@ from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_t
 from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.queues.message import current_job
 from django_pgbus.signals import report_error
-from django_pgbus.tasks import results
+from django_pgbus.tasks import results, tenant_ids
 from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.job_credentials import JobCredentials
 from django_pgbus.workflows import retries, store
@@ -437,7 +437,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     """
     if isinstance(result_or_id, TaskResult) and is_of_other_backend(result_or_id):
         return []
-    id = results.job_id_of(result_or_id)
+    id = tenant_ids.if_visible(results.job_id_of(result_or_id))
     if id is None:
         return []
     return [

@@ -63,6 +63,7 @@ COLUMNS = {
         "id": "From the same sequence as job ids.",
         "callbacks": "The tasks to enqueue when the batch finishes: `{event: {task, queue, ...}}`.",
         "key": "The uniqueness key that the batch holds until it finishes.",
+        "tenant": "The tenant that created the batch. NULL for the public schema.",
         "total": "The number of jobs, excluding changes that are still in `pgbus_batch_counts`. Likewise `succeeded` and "
         "`failed`.",
     },

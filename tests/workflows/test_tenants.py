@@ -265,12 +265,12 @@ def test_a_backlog_is_keyed_in_its_tenant():
     assert keyed_in == ["acme"]
 
 
-@pytest.mark.parametrize("name", ["acme", None])
-def test_a_dead_letter_is_keyed_in_its_tenant(name):
+@pytest.mark.parametrize(("name", "caller"), [("acme", None), (None, "globex")])
+def test_a_dead_letter_is_keyed_in_its_tenant(name, caller):
     with tenant(name):
         id = int(receives.enqueue().id)
     queueing.dead_letter(*queueing.claim())
     DeadLetter.objects.update(task=limited.module_path)
-    with tenant("globex"):
+    with tenant(caller):
         redriving.redrive([id])
-        assert (keyed_in, selected.get()) == ([name], "globex")
+        assert (keyed_in, selected.get()) == ([name], caller)

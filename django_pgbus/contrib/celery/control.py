@@ -30,6 +30,8 @@ from django_pgbus.execution.threads import calling_job
 from django_pgbus.jobs import operations
 from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
+from django_pgbus.tasks import tenant_ids
+from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats, workers
 
@@ -128,9 +130,10 @@ def _node_jobs(
     """Yield the state and Celery's description of each Celery job that these processes have claimed."""
     for process in processes:
         jobs = jobs_by_worker.get(process.id, NO_JOBS).jobs
-        rows_by_id = {row.id: row for row in sql.PAYLOADS.rows(ids=[job.id for job in jobs])} if jobs else {}
+        ids = sorted(tenant_ids.visible([job.id for job in jobs]))
+        rows_by_id = {row.id: row for row in sql.PAYLOADS.rows(ids=ids)} if ids else {}
         for index, job in enumerate(jobs):
-            if job.id not in rows_by_id:  # It is not a Celery job, or has ended meanwhile.
+            if job.id not in rows_by_id:  # It is not a Celery job, is another tenant's, or has ended meanwhile.
                 continue
             # Starts are not recorded at once, so a process is taken to run the jobs that it has held longest.
             is_active = index < process.capacity
@@ -166,14 +169,17 @@ def revoke(ids: list[str], *, terminate: bool) -> int:
 
     def cancel_and_record() -> set[str]:
         jobs = sql.JOBS.rows(task_ids=ids, limit=10 * MAX_IDS)
-        job_ids = {job.job_id for job in jobs}
+        hidden_job_ids = tenant_ids.of_other_tenants([job.job_id for job in jobs], current_tenant())
+        job_ids = {job.job_id for job in jobs} - hidden_job_ids
         # Celery's thread pool lets a task that terminates itself go on, for example to save its state.
         own_job_ids = job_ids & _calling_thread_job() if terminate else set()
         operations.cancel(job_ids - own_job_ids, force=terminate)
         operations.cancel(own_job_ids)
         # The record keeps later jobs with these ids from starting. The sweep deletes it after `keep`, once no such job
         # waits. Even without an archive, it lasts the three hours for which Celery's workers remember a revoked id.
-        sql.REVOKE.execute(task_ids=ids, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
+        # It holds in every tenant, so an id that another tenant uses gets none.
+        ids_to_record = sorted(set(ids) - {job.task_id for job in jobs if job.job_id in hidden_job_ids})
+        sql.REVOKE.execute(task_ids=ids_to_record, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
         return set(ids) - {job.task_id for job in jobs}
 
     if ids and (ids_without_job := atomically(cancel_and_record)):
