@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any, TypeVar, cast
 
+from django_pgbus.formats.bulk import checked_ids
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import pause_queue, resume_queue
 from django_pgbus.tasks import tenant_ids
@@ -22,7 +23,7 @@ def _on_visible_jobs(action: Action, *, unknown_in: str | None = None) -> Action
 
     @wraps(action)
     def act(ids: Iterable[int], *args: Any, **kwargs: Any) -> Any:
-        requested = set(ids)
+        requested = set(checked_ids(ids))
         visible = tenant_ids.visible(requested)
         result = action(visible, *args, **kwargs)
         if unknown_in is None:

@@ -20,11 +20,14 @@ from django_pgbus import (
     resume_queue,
     task,
 )
+from django_pgbus.concurrency.operations import discard_parked
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.formats import bulk
 from django_pgbus.models import Message
 from django_pgbus.postgres import keys, values
 from django_pgbus.streams import exceptions, groups
+from django_pgbus.tasks import lifecycle
+from django_pgbus.uniqueness.keys import discard_lock
 from tests.events.examples import many_handlers
 from tests.streams.logs import made
 from tests.support.queueing import COMMITTED
@@ -46,6 +49,15 @@ BULK_CALLS = {
     "events": (publish_many, lambda value: ("orders.paid", value)),
     "payloads": (lambda payloads: Stream("ledger").append_many(payloads), lambda value: value),
 }
+CALLS_WITH_IDS = [
+    lifecycle.discard,
+    lifecycle.discard_dead,
+    lifecycle.hand_back_running,
+    lifecycle.redrive,
+    lifecycle.run_now,
+    exceptions.discard,
+    exceptions.redrive,
+]
 TEXTS = [f"{number}{'x' * 1000}" for number in range(10)]
 
 
@@ -54,6 +66,7 @@ def small_limits(monkeypatch, settings):
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "MAX_PAYLOAD_BYTES": 5000}
     monkeypatch.setattr(bulk, "MAX_CHARACTERS", 20_000)
     monkeypatch.setattr(bulk, "MEASURE_ABOVE", 2000)
+    monkeypatch.setattr(bulk, "MAX_ITERATED_ITEMS", 50)
     monkeypatch.setattr(values, "MAX_PIECE_CHARACTERS", 3000)
     monkeypatch.setattr(keys, "MAX_KEY_CHARACTERS", 1000)
 
@@ -68,6 +81,40 @@ def test_a_bulk_call_over_the_limit_is_refused_before_any_sql(name, django_asser
         with django_assert_num_queries(0), pytest.raises(InvalidPayload, match="20,000 characters") as caught:
             call(items)
         assert caught.value.path == name
+
+
+@pytest.mark.parametrize("name", BULK_CALLS)
+def test_an_iterator_of_too_many_small_items_is_refused_before_any_sql(name, django_assert_num_queries):
+    call, item = BULK_CALLS[name]
+    with django_assert_num_queries(0), pytest.raises(InvalidPayload, match="50 items") as caught:
+        call(repeat(item(1), 51))
+    assert caught.value.path == name
+
+
+def test_only_an_input_without_a_length_has_a_limit_on_items():
+    assert len(enqueue_many(store, repeat(([1], {}), 50))) == 50
+    assert len(enqueue_many(store, [([1], {})] * 51)) == 51
+
+
+def test_an_iterator_of_event_ids_is_limited(django_assert_num_queries):
+    with django_assert_num_queries(0), pytest.raises(ValueError, match="50 items"):
+        publish_many([("orders.paid", 1)], event_ids=repeat("id", 51))
+
+
+@pytest.mark.parametrize("call", CALLS_WITH_IDS)
+def test_an_iterator_of_too_many_ids_is_refused_before_any_sql(call, django_assert_num_queries):
+    with django_assert_num_queries(0), pytest.raises(ValueError, match="50 items"):
+        call(repeat(1, 51))
+
+
+@pytest.mark.parametrize(
+    "call", [*CALLS_WITH_IDS, lambda ids: discard_lock("k", ids[-1]), lambda ids: discard_parked("k", up_to=ids[-1])]
+)
+def test_an_id_outside_bigint_is_refused_before_any_sql(call, django_assert_num_queries):
+    call([2**63 - 1])
+    for id in (2**63, -(2**70), 10**5000):
+        with django_assert_num_queries(0), pytest.raises(ValueError, match="bigint"):
+            call([1, id])
 
 
 def test_headers_count_for_each_event(django_assert_num_queries):
