@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from django.core.paginator import Paginator
 from django.db import OperationalError, transaction
-from django.utils.functional import cached_property
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
