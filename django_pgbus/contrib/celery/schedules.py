@@ -7,6 +7,7 @@ An entry is one item of `beat_schedule`. With `CELERY_BEAT`, the workers fire it
 from __future__ import annotations
 
 import copy
+import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
@@ -141,6 +142,15 @@ def check_beat() -> Iterator[CheckMessage]:
             "beat_schedule or import them with pgbus_import_beat, then uninstall that app.",
             hint=hint,
             id="pgbus.W040",
+        )
+    # That package's scheduler is usually named on the command line of beat, where no check sees it.
+    if "tenant_schemas_celery" in sys.modules and "beat_schedule" not in problems and celery_app().conf.beat_schedule:
+        yield Error(
+            "With CELERY_BEAT, workers fire each entry once, in the public schema, but the scheduler of "
+            "tenant-schemas-celery sends it to every tenant. Let such an entry call a task that sends one for each "
+            "tenant, then add pgbus.E041 to SILENCED_SYSTEM_CHECKS.",
+            hint=hint,
+            id="pgbus.E041",
         )
 
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
 from io import StringIO
+from types import ModuleType
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -233,6 +234,16 @@ def test_entries_in_the_database_are_reported(entries, monkeypatch):
     entries({}, beat_scheduler="celery.beat:PersistentScheduler")
     monkeypatch.setattr(schedules.apps, "is_installed", lambda name: True)
     assert [id for id, _ in problems()] == ["pgbus.W040"]
+
+
+def test_entries_that_tenant_schemas_celery_may_have_sent_to_each_tenant_are_reported(entries, monkeypatch):
+    entries({"hourly": HOURLY})
+    assert problems() == []
+    monkeypatch.setitem(sys.modules, "tenant_schemas_celery", ModuleType("tenant_schemas_celery"))
+    [(id, text)] = problems()
+    assert (id, "public schema" in text) == ("pgbus.E041", True)
+    entries({})
+    assert problems() == []
 
 
 def test_the_import_does_not_double_an_entry(db, entries, settings):
