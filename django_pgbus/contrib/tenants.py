@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
-from contextvars import ContextVar
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
 from importlib import import_module
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from asgiref.sync import sync_to_async
 from django.db import connections
 
 from django_pgbus.exceptions import GiveUp
+from django_pgbus.execution.threads import calling_job, running_task_or_handler
 from django_pgbus.middleware import JobInfo
-from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, selection
-from django_pgbus.tasks.middleware import TenantAware, current_tenant, installed
+from django_pgbus.postgres import tenant_selection
+from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, public_schema, selection, tenant_alias
+from django_pgbus.tasks.middleware import TenantAware
 
 __all__ = ["TenantMiddleware"]
 
-# The connection on which `awrap()` has selected the job's tenant. Another event loop has another connection.
-_connection_of_async_job: Final[ContextVar[Any]] = ContextVar("pgbus_tenant_connection", default=None)
+# For the threads that a job starts, which get neither its connection nor its context variables.
+_tenants_of_jobs: Final[WeakKeyDictionary[JobInfo, Any]] = WeakKeyDictionary()
 
 
 class TenantMiddleware(TenantAware):
@@ -33,46 +35,65 @@ class TenantMiddleware(TenantAware):
 
     def capture(self) -> str | None:
         """Return the name of the selected tenant's schema, or None in the public schema."""
-        connection = _connection()
-        return connection.schema_name if in_tenant_schema(connection) else None
+        tenant = _callers_tenant()
+        return None if tenant is None else str(tenant.schema_name)
+
+    def is_selected_here(self, context: Any) -> bool:
+        """Return whether both the caller and this thread's connection are in the captured tenant."""
+        return super().is_selected_here(context) and _is_on_connection(_callers_tenant())
+
+    def in_callers_tenant(self) -> AbstractContextManager[Any]:
+        """Select the caller's tenant on this thread's connection."""
+        tenant = _callers_tenant()
+        return nullcontext() if _is_on_connection(tenant) else _selected(tenant)
 
     @contextmanager
     def wrap(self, context: Any, job: JobInfo) -> Iterator[None]:
         """Select the captured tenant. Raise GiveUp if it no longer exists."""
-        previous_selection = _select(_find_tenant(context))
-        try:
+        tenant = _find_tenant(context)
+        _prepare_run(job, tenant)
+        with _selected(tenant):
             yield
-        finally:
-            _restore(previous_selection)
 
     @asynccontextmanager
     async def awrap(self, context: Any, job: JobInfo) -> AsyncIterator[None]:
         """Select the captured tenant for an async job."""
         # The ORM uses the connection of asgiref's thread, while `connection.tenant` in a coroutine reads another one.
         tenant = await sync_to_async(_find_tenant)(context)
+        _prepare_run(job, tenant)
         thread_selection = await sync_to_async(_select)(tenant)
-        loop_selection = _select(tenant)
-        reset_token = _connection_of_async_job.set(_connection())
         try:
-            yield
+            with _selected(tenant):
+                yield
         finally:
-            _connection_of_async_job.reset(reset_token)
-            _restore(loop_selection)
             await sync_to_async(_restore)(thread_selection)
 
 
-def is_unknown_to_coroutine() -> bool:
+def _callers_tenant() -> Any:
     """
-    Return whether the calling coroutine cannot tell which tenant it works for.
+    Return the tenant that the caller works for, or None for the public schema.
 
-    Its connection begins in the public schema, whatever the thread of its request or job has selected.
+    It is the one that the calling code has selected last. A thread that has selected none works for the tenant of its job.
     """
-    if not any(isinstance(one, TenantMiddleware) for one in installed().values()) or current_tenant() is not None:
-        return False
     connection = _connection()
-    if not has_tenants(connection) or connection is _connection_of_async_job.get():
-        return False
-    return not isinstance(connection.tenant, _utils().get_tenant_model())  # The public schema can have a tenant too.
+    if not has_tenants(connection):
+        return None
+    tenant = tenant_selection.latest(connection)
+    if tenant is None and in_tenant_schema(connection):
+        tenant = connection.tenant
+    if tenant is None and (job := _callers_job()):
+        tenant = _tenants_of_jobs.get(job)
+    return None if tenant is None or tenant.schema_name == public_schema() else tenant
+
+
+def _callers_job() -> JobInfo | None:
+    delivery = running_task_or_handler() or calling_job()  # A task's thread may outlive it.
+    return delivery.info if delivery else None
+
+
+def _prepare_run(job: JobInfo, tenant: Any) -> None:
+    if (running := _callers_job()) and running is job:  # Otherwise the caller has only entered a job's context.
+        _tenants_of_jobs[job] = tenant
 
 
 def _utils() -> Any:
@@ -80,7 +101,7 @@ def _utils() -> Any:
 
 
 def _connection() -> Any:
-    return connections[_utils().get_tenant_database_alias()]
+    return connections[tenant_alias()]
 
 
 def _find_tenant(schema_name: str | None) -> Any:
@@ -93,6 +114,20 @@ def _find_tenant(schema_name: str | None) -> Any:
         # PostgreSQL skips a missing schema in the search path, so the job would use the public tables.
         raise GiveUp(f"The job was enqueued in the schema {schema_name!r}, but no tenant has that schema.")
     return tenant
+
+
+def _is_on_connection(tenant: Any) -> bool:
+    connection = _connection()
+    return not in_tenant_schema(connection) if tenant is None else connection.schema_name == tenant.schema_name
+
+
+@contextmanager
+def _selected(tenant: Any) -> Iterator[None]:
+    previous_selection = _select(tenant)
+    try:
+        yield
+    finally:
+        _restore(previous_selection)
 
 
 def _select(tenant: Any) -> tuple[Any, bool] | None:

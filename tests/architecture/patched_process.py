@@ -12,6 +12,7 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from functools import wraps
+from importlib.util import find_spec
 from multiprocessing.pool import ThreadPool
 from unittest import TestCase, mock
 
@@ -24,6 +25,9 @@ from tests.architecture import foreign
 
 SECONDS = 30
 calls = Counter()
+
+if not find_spec("django_tenants"):  # Only the environment with the real site's libraries has it.
+    patches.PATCHES = tuple(patch for patch in patches.PATCHES if patch.when is not patches.When.TENANTS)
 
 
 def set_up(*apps, **pgbus):

@@ -151,11 +151,10 @@ def test_each_job_runs_in_the_tenant_that_enqueued_it(tenants):
     assert tenants.column(SCHEMAS) == ["public"]
 
 
-def test_a_coroutine_sends_a_celery_task_in_its_tenant_or_is_refused(tenants):
+def test_a_coroutine_sends_a_celery_task_in_its_tenant(tenants):
     project = Project(tenants.name, "celery_settings")
     project.manage("migrate_schemas", "--shared", "-v0")
-    refusals = project.shell("""
-        from django.core.exceptions import SynchronousOnlyOperation
+    project.shell("""
         from django.test import Client
         from django_tenants.utils import schema_context
         from tests.real_site.routing import celery_app
@@ -165,22 +164,17 @@ def test_a_coroutine_sends_a_celery_task_in_its_tenant_or_is_refused(tenants):
         models.Domain.objects.create(domain="public.localhost", tenant=public)
         for name in ("acme", "public"):
             for way in ("thread", "selected", "direct"):
-                try:
-                    Client().get(f"/{way}/", headers={"host": f"{name}.localhost"})
-                except SynchronousOnlyOperation as error:
-                    print(way, "sync_to_async(" in str(error))
+                Client().get(f"/{way}/", headers={"host": f"{name}.localhost"})
             with schema_context(name):
                 celery_app.async_job.enqueue()
         with schema_context("acme"):
             celery_app.job_with_own_loop.enqueue()
     """)
-    project.manage("runworker", "--burst", code=1)
+    project.manage("runworker", "--burst")
 
-    senders = ("async job", "selected", "thread")
-    assert sorted(project.results("reported")) == [f"{one} in {name}" for one in senders for name in ("acme", "public")]
-    assert refusals.splitlines() == ["direct True"] * 2
-    [errors] = project.column("SELECT errors::text FROM pgbus_dead_letters")
-    assert "SynchronousOnlyOperation" in errors
+    senders = ("async job", "direct", "selected", "thread")
+    expected = [f"{one} in {name}" for one in senders for name in ("acme", "public")]
+    assert sorted(project.results("reported")) == sorted([*expected, "own loop in acme"])
 
 
 def test_a_call_is_never_a_duplicate_of_another_tenants_call(tenants):

@@ -1,0 +1,76 @@
+"""Views and jobs that enqueue from coroutines and threads. Each call names the schema that its job is meant for."""
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from asgiref.sync import async_to_sync, sync_to_async
+from django.db import connection
+from django.http import HttpResponse
+from django.urls import path
+from django_tenants.utils import schema_context
+
+import django_pgbus as pgbus
+from django_pgbus import task
+from tests.real_site.routing.notes.tasks import schema
+
+pool = ThreadPoolExecutor(1)
+
+
+def key_in_schema(way, meant_for):
+    assert schema() == meant_for, way
+    return way
+
+
+@pgbus.limits_concurrency(to=100, key=key_in_schema)
+@task(max_attempts=1)
+def compare(way, meant_for):
+    return [way, meant_for, schema()]
+
+
+def enqueue_in(name):
+    with schema_context(name):
+        compare.enqueue("selected in a thread", name)
+
+
+async def select_and_enqueue(name):
+    with schema_context(name):
+        await asyncio.sleep(0)  # Another task selects its tenant on the same connection object.
+        await compare.aenqueue("selected", name)
+        await sync_to_async(enqueue_in)("globex")
+        await asyncio.to_thread(compare.enqueue, "selected, to_thread", name)
+
+
+async def from_coroutine(own):
+    await compare.aenqueue("coroutine", own)
+    await asyncio.to_thread(compare.enqueue, "to_thread", own)
+    await asyncio.gather(*map(select_and_enqueue, ["acme", "globex", "public"]))
+    await select_and_enqueue("globex")
+    await compare.aenqueue("after a block", own)
+
+
+CALLS_OF_COROUTINE = 15
+
+
+@task(max_attempts=1)
+async def async_job(own):
+    await from_coroutine(own)
+
+
+@task(max_attempts=1)
+def sync_job(own):
+    thread = threading.Thread(target=compare.enqueue, args=["thread", own])
+    thread.start()
+    thread.join()
+    pool.submit(enqueue_in, "public").result()
+    pool.submit(compare.enqueue, "pool", own).result()
+    pool.submit(lambda: connection.set_schema("globex")).result()  # The next job must not inherit this.
+    async_to_sync(from_coroutine)(own)
+
+
+async def view(request):
+    await from_coroutine(request.tenant.schema_name)
+    return HttpResponse()
+
+
+urlpatterns = [path("", view)]
