@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from django.apps import apps
 
+from django_pgbus.concurrency.tenants import DeclaredLimit
 from django_pgbus.events import sql
 from django_pgbus.events.handlers import Handler, handler_at, handler_named, handlers, loaded_handler_at
 from django_pgbus.events.topics import matches
@@ -39,6 +40,11 @@ def terms_of(handler: Handler) -> Terms:
     if handler.limit:
         terms[handler.limit.option] = handler.limit.bind(key="", name="").terms()
     return {**terms, "sensitive": sorted(handler.policy.sensitive)} if handler.policy.sensitive else terms
+
+
+def declared_limits() -> list[DeclaredLimit]:
+    """Return the concurrency limits of the imported handlers, which can share their keys with tasks."""
+    return [DeclaredLimit(HANDLERS, one.stored_name, one.limit) for one in list(handlers.values()) if one.limit]
 
 
 def covers(terms: Terms, topic: str) -> bool:

@@ -9,6 +9,13 @@ from django.core.checks import CheckMessage, Error
 
 from django_pgbus.streams.consumers import consumers, definitions
 from django_pgbus.streams.stream import streams
+from django_pgbus.tasks import tenant_keys
+
+SELECTING_A_TENANT: Final = """\
+from django_tenants.utils import get_tenant_model, tenant_context
+
+with tenant_context(get_tenant_model().objects.get(schema_name=entry.payload["tenant"])):
+    ..."""
 
 
 def check_names() -> Iterator[CheckMessage]:
@@ -37,5 +44,21 @@ def check_retention() -> Iterator[CheckMessage]:
             )
 
 
+def check_tenants() -> Iterator[CheckMessage]:
+    """Yield an error for each consumer that may expect to run in the tenant that appended an entry."""
+    if not tenant_keys.has_django_tenants():
+        return
+    for _, consumer in sorted(consumers.items()):
+        if consumer.per_tenant is None:
+            yield Error(
+                f"The stream handler {consumer.path} of {consumer.name} does not have per_tenant=False. Entries have no "
+                "tenant, so it gets those of all tenants and runs in the public schema.",
+                hint='Pass per_tenant=False to consume(). To work in a tenant, append "tenant": connection.schema_name '
+                f"in the payload, and select the tenant for each entry:\n\n{SELECTING_A_TENANT}\n\n"
+                "In an async handler, put this block in a sync function, and call that with sync_to_async().",
+                id="pgbus.E046",
+            )
+
+
 # `tasks/checks.py` runs these once it has imported the project's modules, which fills the registries that they read.
-CHECKS_AFTER_IMPORTS: Final = (check_names, check_retention)
+CHECKS_AFTER_IMPORTS: Final = (check_names, check_retention, check_tenants)
