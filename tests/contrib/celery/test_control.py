@@ -27,6 +27,7 @@ from tests.contrib.celery.conftest import PGBUS
 from tests.processes.support.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.factories import BlockedExecutionFactory, IdleWorkerFactory, MessageFactory
+from tests.workflows.test_tenants import Tenant, tenant
 
 pytestmark = pytest.mark.django_db
 
@@ -101,6 +102,24 @@ def test_a_job_that_waits_for_a_retry_is_revoked():
     assert not Delayed.objects.exists()
     run_enqueued()
     assert result.state == "REVOKED"
+
+
+def test_a_tenant_neither_revokes_nor_lists_the_task_of_another(settings):
+    settings.PGBUS = {**PGBUS, "MIDDLEWARE": [f"{Tenant.__module__}.Tenant"]}
+    with tenant("acme"):
+        kept, revoked = tasks.add.delay(1, 1), tasks.add.delay(2, 2)
+        revoked.revoke()
+    with tenant("globex"):
+        kept.revoke()
+    run_enqueued()
+    assert (kept.state, revoked.state) == ("SUCCESS", "REVOKED")
+
+    with tenant("acme"):
+        claimed = tasks.add.delay(3, 3)
+    Message.objects.update(worker=CeleryWorkerFactory(name="a").id, leased_until=timezone.now() + timedelta(hours=1))
+    for name, ids in [("acme", [claimed.id]), ("globex", [])]:
+        with tenant(name):
+            assert list(app.control.inspect().query_task(claimed.id)["celery@a"]) == ids
 
 
 def test_a_rollback_undoes_a_revoke():
