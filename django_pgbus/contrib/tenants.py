@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
 from importlib import import_module
 from typing import Any, Final
@@ -11,12 +11,13 @@ from weakref import WeakKeyDictionary
 from asgiref.sync import sync_to_async
 from django.db import connections
 
+from django_pgbus.contrib import content_types
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.execution.threads import calling_job, running_task_or_handler
 from django_pgbus.middleware import JobInfo
 from django_pgbus.postgres import tenant_selection
 from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, public_schema, selection, tenant_alias
-from django_pgbus.tasks.middleware import TenantAware
+from django_pgbus.tasks.middleware import TenantAware, TenantName
 
 __all__ = ["TenantMiddleware"]
 
@@ -37,6 +38,19 @@ class TenantMiddleware(TenantAware):
         """Return the name of the selected tenant's schema, or None in the public schema."""
         tenant = _callers_tenant()
         return None if tenant is None else str(tenant.schema_name)
+
+    def id_of(self, context: Any, run_query: Callable[..., Any]) -> str | None:
+        """Return the tenant's primary key. After `schema_context()`, which knows only a name, that costs one query."""
+        tenant = _callers_tenant()
+        if tenant is None or tenant.schema_name != context:  # A subclass has captured something else.
+            return None
+        if getattr(tenant, "pk", None) is not None:
+            return str(tenant.pk)
+        if not hasattr(tenant, "pgbus_id"):  # The object stands for the tenant until its block ends.
+            if (stored := run_query(_stored_tenant, context)) is None:
+                return None
+            tenant.pgbus_id = stored.pk
+        return str(tenant.pgbus_id)
 
     def is_selected_here(self, context: Any) -> bool:
         """Return whether both the caller and this thread's connection are in the captured tenant."""
@@ -92,6 +106,8 @@ def _callers_job() -> JobInfo | None:
 
 
 def _prepare_run(job: JobInfo, tenant: Any) -> None:
+    if has_tenants(_connection()):
+        content_types.separate_by_connection()
     if (running := _callers_job()) and running is job:  # Otherwise the caller has only entered a job's context.
         _tenants_of_jobs[job] = tenant
 
@@ -108,12 +124,20 @@ def _find_tenant(schema_name: str | None) -> Any:
     """Return the tenant of a schema, or None for the public schema."""
     if schema_name is None:
         return None
-    # Name the alias, because a replica may not have a new tenant yet.
-    tenants = _utils().get_tenant_model().objects.using(_connection().alias)
-    if (tenant := tenants.filter(schema_name=schema_name).first()) is None:
+    if (tenant := _stored_tenant(str(schema_name))) is None:
         # PostgreSQL skips a missing schema in the search path, so the job would use the public tables.
         raise GiveUp(f"The job was enqueued in the schema {schema_name!r}, but no tenant has that schema.")
+    if isinstance(schema_name, TenantName) and schema_name.id != str(tenant.pk):
+        raise GiveUp(
+            f"The job was enqueued for the tenant {schema_name.id}, but the schema {schema_name!r} now belongs to the "
+            f"tenant {tenant.pk}. If the job is meant for that one, enqueue it there."
+        )
     return tenant
+
+
+def _stored_tenant(schema_name: str) -> Any:
+    # Name the alias, because a replica may not have a new tenant yet.
+    return _utils().get_tenant_model().objects.using(tenant_alias()).filter(schema_name=schema_name).first()
 
 
 def _is_on_connection(tenant: Any) -> bool:

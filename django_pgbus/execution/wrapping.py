@@ -36,12 +36,11 @@ from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.runnable import Invocation, Runnable, has_middleware, kind_of
 from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.formats.document import context_in
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import atomic_depth
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
-from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, installed
+from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, contexts_to_restore, installed
 
 T = TypeVar("T")
 Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, outermost first
@@ -49,7 +48,7 @@ Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, o
 
 def attach(invocation: Invocation, runnable: Runnable) -> None:
     """Prepare a run inside the middleware. Raise if a middleware or the stored context cannot be loaded."""
-    context_by_name = context_in(invocation.delivery.payload)
+    context_by_name = contexts_to_restore(invocation.delivery.payload)
     layers = [(middleware, context_by_name.get(name)) for name, middleware in installed().items()]
 
     invocation.observers = [
@@ -124,7 +123,7 @@ def _layers_to_enter_again(invocation: Invocation) -> Layers:
     if not applies_to(invocation.delivery):
         return ()
 
-    context_by_name = context_in(invocation.delivery.payload)
+    context_by_name = contexts_to_restore(invocation.delivery.payload)
     return [
         (middleware, context_by_name[name])
         for name, middleware in installed().items()

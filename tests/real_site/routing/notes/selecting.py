@@ -5,6 +5,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from asgiref.sync import async_to_sync, sync_to_async
+from django.contrib.contenttypes.models import ContentType
 from django.db import connection
 from django.http import HttpResponse
 from django.urls import path
@@ -12,9 +13,11 @@ from django_tenants.utils import schema_context
 
 import django_pgbus as pgbus
 from django_pgbus import task
+from tests.real_site.routing.notes.models import Note
 from tests.real_site.routing.notes.tasks import schema
 
 pool = ThreadPoolExecutor(1)
+both_jobs = threading.Barrier(2, timeout=60)
 
 
 def key_in_schema(way, meant_for):
@@ -66,6 +69,14 @@ def sync_job(own):
     pool.submit(compare.enqueue, "pool", own).result()
     pool.submit(lambda: connection.set_schema("globex")).result()  # The next job must not inherit this.
     async_to_sync(from_coroutine)(own)
+
+
+@task(max_attempts=1)
+def content_type():
+    both_jobs.wait()  # Both have selected their tenant, which empties the cache.
+    ContentType.objects.get_for_model(Note)
+    both_jobs.wait()
+    return [schema(), ContentType.objects.get_for_model(Note).id]
 
 
 async def view(request):
