@@ -24,6 +24,7 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
+from django_pgbus.execution.failures import Scrub, credential_scrubber
 from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.runnable import runnable_if_loaded, without_secrets
 from django_pgbus.joblogs import redaction
@@ -186,6 +187,12 @@ def buffer_of(job: Delivery) -> Buffer:
     return RunLog.of(job, buffer=Buffer(keep)).buffer  # All of the job's threads get the same buffer.
 
 
+def _credential_scrubber(error: BaseException) -> Scrub:
+    job = threads.running_task_or_handler()
+    runnable = runnable_if_loaded(job) if job else None
+    return credential_scrubber(error, runnable.policy.readable if runnable else ())
+
+
 def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> Pending:
     """Return the prefix, message and traceback, as the formatter of `owner` redacts them. Leave the record unchanged."""
     try:
@@ -206,6 +213,9 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
         if redacted_text is not None:  # The formatter's output has as much of the traceback as may be shown.
             text = redacted_text
             suffix = ""
+        if record.exc_info and record.exc_info[1] is not None:
+            scrub = _credential_scrubber(record.exc_info[1])
+            text, suffix = scrub(text), scrub(suffix)
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
         prefix = f"{timestamp}.{int(record.msecs):03}Z {record.levelname} {record.name}: "
         return Pending(

@@ -20,4 +20,5 @@ job's completion commit together.
     middleware.py               carry context from an enqueue to the run
     results.py                  read the result of a job
     masking.py, scrubbing.py    hide sensitive arguments
+    quoted_credentials.py       finds the credentials that an error's text quotes
 """

@@ -12,6 +12,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 from django_pgbus.batches import stats as batch_stats
@@ -30,6 +31,7 @@ from django_pgbus.tasks.masking import (
     secrets_in,
 )
 from django_pgbus.tasks.policy import SensitiveSteps
+from django_pgbus.tasks.quoted_credentials import without_quoted
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
 from django_pgbus.workflows.errors import without_details
@@ -204,7 +206,8 @@ def masked_value(stored: str, scrub: Scrubber, readable: Sequence[str], *, is_er
         try:
             value = json.loads(text)
             shown = masked_by_key(without_details(value) if is_error else value, readable=readable)
-            return scrubbed_value(mask_quoted_secrets(shown, secrets_in(value, readable=readable)), scrub)
+            shown = scrubbed_value(mask_quoted_secrets(shown, secrets_in(value, readable=readable)), scrub)
+            return scrubbed_value(shown, partial(without_quoted, readable=readable)) if is_error else shown
         except (*UNREADABLE, KeyError, AttributeError):  # Malformed details raise the last two.
             continue
     return MASK

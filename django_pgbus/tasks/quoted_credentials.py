@@ -1,0 +1,97 @@
+"""
+Find the credentials that a text quotes, such as an error's message, by the names in front of them. This takes linear time.
+
+Such a credential often comes from the settings, so the job's arguments do not reveal it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from django_pgbus.tasks.credentials import is_credential
+from django_pgbus.tasks.scrubbing import MASK
+
+Span = tuple[int, int]
+
+MIN_KEY_LENGTH: Final = 8  # A shorter value may well be an ordinary word.
+
+_START: Final = re.compile(
+    r"""
+      ^(?P<indent>[ |]*+)File[ ]"[^\n]*+(?:\n(?P=indent)[ ][ ][^\n]*+)*+  # A traceback's source lines are skipped.
+    | ://[^/:@\s]*+:(?!\d++[?\#'",])(?P<password>[^/\s]+)@
+    | ://(?P<long_user>[\w-]{20,}+):?@                                    # A token can take the place of the user.
+    | (?:%3F|%26|(?<![\w.-]))(?P<name>[\w.-]++)
+      (?: (?P<equals>\]?=(?!=)|%3D|\)=\()                                 # as in a URL, a repr or PostgreSQL's errors
+        | \\*+['"](?:(?P<dict_colon>[ ]?:)|(?P<comma>,))[ ]?
+        | :(?!//)[ ]? )
+    """,
+    re.VERBOSE | re.MULTILINE,
+)
+# A string inside another string has backslashes before its quotes. One that was cut off ends with its line.
+_STRING: Final = re.compile(r"""b?(?P<quote>\\*+['"])(?P<value>(?:(?!(?P=quote))(?:\\++.?|.))*+)""")
+_BARE_VALUE: Final = re.compile(r"""(?![\[{(]|[A-Z]\w*+\()(?P<value>[^\s&'"<>]*+)""")  # not a list or an object
+_WORD: Final = re.compile(
+    r"""\[?(?:b?\\*+['"])?(?P<scheme>(?i:Bearer|Basic|Token)[ ])?"""
+    r"""(?P<value>[^\s\\'"<>(;:]*+(?:;[ ][\w.-]++=[^\s\\'";:]*+)*+)"""  # A header can list several cookies.
+)
+_CLOSING_PUNCTUATION: Final = ".,;:)]}\\"
+_NO_SECRETS: Final = frozenset({"", "None", "True", "False", "null", "true", "false", MASK})
+
+
+def quoted_in(text: str, readable: Collection[str] = ()) -> list[str]:
+    """Return the credentials that the text quotes."""
+    return [text[start:end] for start, end in _spans(text, readable)]
+
+
+def without_quoted(text: str, readable: Collection[str] = ()) -> str:
+    """Return the text with a mask in place of each credential that it quotes."""
+    parts: list[str] = []
+    masked_until = 0
+    for start, end in _spans(text, readable):
+        parts += (text[masked_until:start], MASK)
+        masked_until = end
+    return "".join(parts) + text[masked_until:]
+
+
+def _spans(text: str, readable: Collection[str]) -> Iterator[Span]:
+    position = 0
+    while found := _START.search(text, position):
+        position = found.end()
+        if found["password"] or found["long_user"]:
+            start, end = found.span("password" if found["password"] else "long_user")
+        elif is_credential(found["name"], readable) and (span := _value_after(found)):
+            start, end = span
+        else:
+            continue
+        position = max(position, end)
+        if text[start:end] not in _NO_SECRETS:
+            yield start, end
+
+
+def _value_after(name: re.Match[str]) -> Span | None:
+    """Return where the value of a credential's name is, or None if the text only speaks of a credential."""
+    text, position = name.string, name.end()
+    if (name["equals"] or name["dict_colon"]) and (string := _STRING.match(text, position)):
+        return string.span("value")
+    if name["equals"]:
+        bare_value = _BARE_VALUE.match(text, position)
+        return _without_punctuation(bare_value) if bare_value else None
+
+    # What is left may be a header, but also "Invalid token: expired" or a form's {'password': ['Too short.']}.
+    word = _WORD.match(text, position)
+    assert word is not None
+    start, end = _without_punctuation(word)
+    is_header = bool(word["scheme"]) or "-" in name["name"]
+    looks_like_key = not name["comma"] and any(map(str.isdigit, text[start:end]))
+    is_secret = end - start >= MIN_KEY_LENGTH and (is_header or looks_like_key)
+    if not is_secret:
+        return None
+    rest = _BARE_VALUE.match(text, end)  # A key may go on after a colon.
+    return start, _without_punctuation(rest)[1] if rest else end
+
+
+def _without_punctuation(match: re.Match[str]) -> Span:
+    start = match.start("value")
+    return start, start + len(match["value"].rstrip(_CLOSING_PUNCTUATION))

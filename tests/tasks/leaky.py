@@ -1,0 +1,35 @@
+"""Tasks whose errors quote a credential that is no argument."""
+
+from __future__ import annotations
+
+import logging
+
+from django_pgbus import task, workflows
+
+KEY = "plum-orchard-71"
+URL = f"https://maps.test/find?town=Ulm&page_token=second-page-2&api_key={KEY}"
+
+
+class Refused(ConnectionError):
+    def __init__(self, token):
+        super().__init__(f"The service has refused {token}.")
+        self.token = token
+
+
+def call_service():
+    raise ConnectionError(f"503 for {URL}")
+
+
+@task(max_attempts=1, readable=("page_token",))
+def geocodes(page_token=None):
+    try:
+        raise Refused(KEY)
+    except Refused:
+        logging.getLogger(__name__).exception("The first try failed.")
+    logging.getLogger(__name__).warning("Trying %s", URL)
+    call_service()
+
+
+@task(max_attempts=1)
+def geocodes_in_a_step():
+    workflows.step("find", call_service)
