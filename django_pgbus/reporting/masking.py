@@ -30,6 +30,7 @@ from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import decode, decode_leniently
 from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.reporting import external, job_sql
+from django_pgbus.reporting.entry_access import may_view_entries
 from django_pgbus.reporting.formatting import as_json
 from django_pgbus.streams import declarations as stream_declarations
 from django_pgbus.streams.consumers import consumer_of
@@ -108,6 +109,11 @@ class Code:
     def declares_no_secrets(self) -> bool:
         """Return whether only a payload's keys can make a value sensitive. Missing code may declare anything."""
         return self.imported is not None and not self.sensitive
+
+    @property
+    def is_payload_forbidden(self) -> bool:
+        """Return whether the payload is that of a stream entry, which the reader may not view."""
+        return self.kind == "entry" and not may_view_entries()
 
     @property
     def max_attempts(self) -> int | None:
@@ -198,7 +204,8 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
 
 def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     task = with_options(declared_task, options_in(payload))  # A job may have sensitive arguments of its own.
-    args, kwargs = masked(task, *decode(payload, typed=False))  # Dates and UUIDs stay strings, to be shown as JSON.
+    call = decode(payload, typed=False)  # Dates and UUIDs stay strings, to be shown as JSON.
+    args, kwargs = masked(task, *call)
 
     # If a Celery task's arguments are opaque, or its sender has hidden them, show Celery's own reprs of them instead.
     external_job = external.describe(payload)
@@ -214,6 +221,8 @@ def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
     may_have_secrets = sensitive_of(task) or may_hold_credentials(payload)
     secrets = secrets_of(task, *decode_leniently(payload)) if may_have_secrets else []
     credentials = masking.credentials_in(payload, readable_of(task))
+    if sensitive_of(task):  # A payload does not name the arguments that were passed by position.
+        credentials += masking.credentials_of(task, *call)
     return MaskedPayload(masking.mask_quoted_secrets({"args": args, "kwargs": kwargs}, credentials), secrets)
 
 
@@ -231,9 +240,8 @@ def masked_event(payload: str, sensitive: tuple[str, ...], readable: tuple[str, 
 
 def _masked_entry(payload: str, sensitive: tuple[str, ...], readable: tuple[str, ...]) -> MaskedPayload:
     document = json.loads(payload)
-    return MaskedPayload(
-        masking.for_display(document, sensitive, readable), masking.secrets_in(document, sensitive, readable)
-    )
+    shown = masking.for_display(document, sensitive, readable) if may_view_entries() else {"payload": MASK}
+    return MaskedPayload(shown, masking.secrets_in(document, sensitive, readable))
 
 
 def arguments_of(code: Code, payload: MaskedPayload) -> tuple[list[Any], dict[str, Any]]:

@@ -320,9 +320,10 @@ def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
     It must never search a secret. So it searches the whole job if the code has none (`plain`), and only names and exception
     classes if the code cannot be imported (`hidden`). It returns every other job, for Python to mask and then search.
     """
+    plain = {key: code for key, code in codes.items() if code.declares_no_secrets and not code.is_payload_forbidden}
     return {
-        "plain": [key for key, code in codes.items() if code.declares_no_secrets],
-        "parameters": [_names_missing_from_row(code) for code in codes.values() if code.declares_no_secrets],
+        "plain": list(plain),
+        "parameters": [_names_missing_from_row(code) for code in plain.values()],
         "hidden": [key for key, code in codes.items() if not code.importable],
     }
 

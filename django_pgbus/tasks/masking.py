@@ -35,8 +35,7 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
         """Skip Django's normalization of the arguments, which were already decoded from JSON."""
 
     def __repr__(self) -> str:
-        credentials = secrets_in([self.args, self.kwargs], readable=readable_of(self.task))
-        args, kwargs = mask_quoted_secrets(list(masked(self.task, self.args, self.kwargs)), credentials)
+        args, kwargs = shown_call(self.task, self.args, self.kwargs)
         return (
             f"<TaskResult {self.id} of {self.task.module_path}: {self.status.value}, "
             f"attempts={self.attempts}, args={args!r}, kwargs={kwargs!r}>"
@@ -47,6 +46,13 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
         def __getattr__(self, name: str) -> NoReturn:
             hint = f" {RESULT_ATTRIBUTES[name]}" if name in RESULT_ATTRIBUTES else ""
             raise AttributeError(f"A TaskResult has no attribute {name!r}.{hint}", name=name, obj=self)
+
+
+def shown_call(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
+    """Do as `masked()`, and also mask a credential where another argument quotes it, as a URL may."""
+    credentials = credentials_of(task, args, kwargs)
+    shown_args, shown_kwargs = mask_quoted_secrets(list(masked(task, args, kwargs)), credentials)
+    return shown_args, shown_kwargs
 
 
 def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
@@ -88,9 +94,15 @@ def _masked_parameters(
 
 def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
     """Return the values of the sensitive arguments of one call, and the defaults of their parameters."""
-    secrets = secrets_in([list(args), dict(kwargs)], readable=readable_of(task))
-    secrets += _values_of(task, args, kwargs, getattr(task, "sensitive", ()))
-    return secrets + [_secret_parts(value) for value in _values_of(task, args, kwargs, sensitive_of(task))]
+    return credentials_of(task, args, kwargs) + _values_of(task, args, kwargs, getattr(task, "sensitive", ()))
+
+
+def credentials_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
+    """Return the values of one call that are named like credentials, by a key or by the parameter that receives them."""
+    readable = readable_of(task)
+    parameters = [name for name in sensitive_of(task) if is_credential(name, readable)]
+    by_parameter = [_secret_parts(value) for value in _values_of(task, args, kwargs, parameters)]
+    return secrets_in([list(args), dict(kwargs)], readable=readable) + by_parameter
 
 
 def _values_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any], sensitive: Collection[str]) -> list[Any]:
@@ -161,6 +173,8 @@ def scrubbed_value(value: Any, scrub: Callable[[str], str]) -> Any:
 
 class Masked(Exception):
     """The base class of the masked exception copies that are logged for jobs with sensitive arguments."""
+
+    original_class: type[BaseException] = Exception
 
 
 def has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:

@@ -10,7 +10,7 @@ from asgiref.sync import sync_to_async
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult
 from django_pgbus.limits.newest.merging import CallSweep
 from django_pgbus.tasks import results
-from django_pgbus.tasks.masking import masked
+from django_pgbus.tasks.masking import shown_call
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
 from django_pgbus.testing.failure_messages import MAX_LISTED, check_count, described, listed, path_of
@@ -122,6 +122,6 @@ def _describe_waiting_jobs() -> str:
 
 
 def _format_job(result: AnyTaskResult) -> str:
-    args, kwargs = masked(result.task, result.args, result.kwargs)
+    args, kwargs = shown_call(result.task, result.args, result.kwargs)
     arguments = [*map(repr, args), *(f"{name}={value!r}" for name, value in kwargs.items())]
     return f"{result.task.module_path}({', '.join(arguments)}) in queue {result.task.queue_name!r}"

@@ -16,7 +16,7 @@ from unittest.mock import ANY
 from django_pgbus.compat import AnyTask
 from django_pgbus.formats.normalize import MAX_DEPTH
 from django_pgbus.formats.payload import prepare
-from django_pgbus.tasks.masking import has_injected_arguments, masked, parameters_of
+from django_pgbus.tasks.masking import has_injected_arguments, parameters_of, shown_call
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class ExpectedCall:
 
         ignored = [repr(parameter) for parameter in implied_parameters if parameter not in compared_parameters]
         if ignored:
-            masked_args, masked_kwargs = masked(task, args, kwargs)
+            masked_args, masked_kwargs = shown_call(task, args, kwargs)
             warnings.warn(
                 f"This assertion matches a job of {task.module_path} only by ignoring {', '.join(ignored)}. "
                 f"To compare the whole call, pass args={list(masked_args)!r}, kwargs={masked_kwargs!r}. "

@@ -15,7 +15,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.document import chain_member, has_chain
 from django_pgbus.formats.payload import decode
 from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.masking import MASK, masked
+from django_pgbus.tasks.masking import MASK, shown_call
 
 _MAX_ID: Final = 2**63 - 1
 _encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
@@ -108,7 +108,7 @@ def masked_arguments(link: Link, result: Any) -> tuple[list[Any], dict[str, Any]
         return None
     try:
         args, kwargs = decode(link.payload, typed=False)
-        return masked(task, [result, *args] if link.takes_result else args, kwargs)
+        return shown_call(task, [result, *args] if link.takes_result else args, kwargs)
     except (TypeError, ValueError):
         return None
 

@@ -20,8 +20,13 @@ CREDENTIALS = """
     password new_password password1 dbPassword PASSWD passphrase secret clientSecret token api_token accessToken jwt
     Authorization Proxy-Authorization auth Cookie credentials api_key apikey APIKey aws_secret_access_key private_key
     signing_key X-Api-Key X-Hub-Signature user.password CLIENTSECRET csrfmiddlewaretoken
+    api_keys tokens pwd password_confirm password_hash api_secret_v2 passwordConfirmation password_hash_v2 access_tokens
+    admin_tokens loginTokens cached_access_tokens X-Hub-Signature-256
 """
-OTHERS = "key cache_key idempotency_key max_tokens token_id tokenizer author secretary password_changed_at signature"
+OTHERS = """
+    key cache_key idempotency_key token_id tokenizer author secretary password_changed_at signature cache_keys content_hash
+    max_tokens input_tokens total_tokens token_count maxOutputTokens max_new_tokens cache_read_input_tokens N_TOKENS
+"""
 
 
 @task(readable=("page_token",), limit=Limit(to=1, key=lambda token, **_: f"api-{token}"))
@@ -37,6 +42,7 @@ def test_the_name_of_a_credential_is_recognized_also_in_stored_text(name):
 @pytest.mark.parametrize("name", OTHERS.split())
 def test_other_names_stay_readable(name):
     assert not is_credential(name)
+    assert not may_hold_credentials(json.dumps({name: 1}))
 
 
 def test_a_readable_name_and_an_empty_credential_are_shown():
@@ -90,6 +96,17 @@ def shown_key(a_task, *args, **kwargs):
 )
 def test_a_key_shows_no_credential_of_any_argument(a_task, args, kwargs):
     assert shown_key(a_task, "/a?t=tok_12345", *args, **kwargs) == f"/a?t={MASK}"
+
+
+@task(limit=Limit(to=1, key=lambda api_keys: f"api-{api_keys}"))
+def sync(api_keys): ...
+
+
+def test_masking_changes_the_name_of_a_key_but_not_the_stored_key():
+    [masked_rule] = rules.bind(sync, ["key_12345"], {}).rules
+    [plain_rule] = rules.bind(sync, ["key_12345"], {}, may_have_credentials=False).rules
+    assert (masked_rule.name, plain_rule.name) == (f"api-{MASK}", "")
+    assert masked_rule.key == plain_rule.key
 
 
 def test_an_enqueue_does_not_search_arguments_without_the_name_of_a_credential(monkeypatch):

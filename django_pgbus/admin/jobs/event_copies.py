@@ -177,6 +177,9 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:
         """Return the event's payload with sensitive values masked."""
+        if obj.code.is_payload_forbidden:
+            reason = _("hidden: you do not have permission to view the entries of streams")
+            return format_html('<span class="pgbus-quiet">{}</span>', reason)
         payload = format_html("<pre>{}</pre>", formatting.pretty(_event_part(obj, "payload")))
         if obj.code.importable:
             return payload

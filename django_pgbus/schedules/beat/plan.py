@@ -27,7 +27,7 @@ from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Ta
 from django_pgbus.schedules.jobs import checked_backend
 from django_pgbus.schedules.operations import pause_schedule, schedule
 from django_pgbus.tasks.lookup import imported
-from django_pgbus.tasks.masking import masked
+from django_pgbus.tasks.masking import shown_call
 from django_pgbus.utils.signatures import read_signature
 
 Action = Literal["create", "update", "leave", "skip", "refuse"]
@@ -303,7 +303,7 @@ def _decorator(definition: Definition, *, paused: bool) -> Iterator[str]:
     if definition.missed != "latest":
         parts.append(f"missed={json.dumps(definition.missed)}")
     real_args, real_kwargs = payload.decode(definition.payload)
-    args, kwargs = masked(definition.target.load(), real_args, real_kwargs)
+    args, kwargs = shown_call(definition.target.load(), real_args, real_kwargs)
     parts += [f"{name}={value!r}" for name, value in (("args", args), ("kwargs", kwargs)) if value]
     if (args, kwargs) != (list(real_args), real_kwargs):
         yield "# Sensitive arguments are masked. Fill them in."
