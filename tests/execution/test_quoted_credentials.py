@@ -79,6 +79,10 @@ def test_an_attribute_of_a_cause_is_masked():
     assert KEY not in describe(caught(ValueError(f"No luck with {KEY}"), caught(leaky.Refused(KEY)))).traceback
 
 
+def test_an_attribute_of_a_wrapped_error_is_masked():
+    assert KEY not in describe(caught(ValueError(leaky.Refused(KEY)))).traceback
+
+
 @pytest.mark.parametrize("unit", ["a", "\\", " ", "token:", "token=", "token='", "token',", "://a:", "%3F", "a=b; "])
 def test_a_repetitive_text_is_not_read_again_at_each_position(unit):
     """That would take hours."""

@@ -255,3 +255,22 @@ def test_bootsteps_with_only_an_init_are_built_after_those_that_they_require(cap
     assert built == [Required, Dependent]
     assert [record.exc_info[0] for record in caplog.records] == [AttributeError]
     assert not bootsteps.is_built(steps.ConsumerStep)
+
+
+LEAKY_TASKS = """
+@shared_task(bind=True, max_retries=1)
+def log_in(self, password):
+    error = ValueError(f"<refused> {password} at https://shop.test/?api_key={'plum'.upper()}-orchard-71")
+    raise self.retry(exc=error, countdown=0)
+"""
+
+
+@pytest.mark.processes
+def test_celerys_lines_show_no_credential(site):
+    site.write("app/tasks.py", TASKS + LEAKY_TASKS)
+    site.manage("shell", "-c", "from app.tasks import log_in; log_in.delay('swordfish')")
+    log = site.manage("runworker", "--burst", "-v2", code=1)
+    assert re.search(r"retry: .*<refused>", log)
+    assert re.search(r"raised unexpected: .*<refused>", log)
+    assert "swordfish" not in log
+    assert "PLUM-orchard-71" not in log
