@@ -30,8 +30,8 @@ from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory
 from tests.support.pages import DOCS, text_of
 from tests.support.ranges import empty_registries
 from tests.support.stream_rows import a_stream
+from tests.support.tenants import MIDDLEWARE, tenant
 from tests.support.transports import MEMORY_TRANSPORT
-from tests.workflows.test_tenants import Tenant, tenant
 
 pytestmark = pytest.mark.django_db
 
@@ -77,7 +77,7 @@ def is_shared(row):
 @pytest.fixture(autouse=True)
 def with_tenants(settings):
     settings.PGBUS = {
-        "MIDDLEWARE": [f"{Tenant.__module__}.Tenant"],
+        "MIDDLEWARE": MIDDLEWARE,
         "ORIGIN": "shop",
         "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
         "REMOTES": {"east": {"DATABASES": ["east"]}},

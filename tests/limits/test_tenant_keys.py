@@ -76,7 +76,7 @@ def test_a_dead_letter_gains_a_new_rule_in_its_own_tenant(select):
         ids.append(int(tasks.unique.enqueue({"id": 1}).id))
     queueing.dead_letter(*queueing.claim())
     DeadLetter.objects.update(constraints=None)  # as if they had been enqueued before the rule was deployed
-    select("initech")
+    select(None)
     assert redriving.redrive(ids).ids == ids
     assert set(UniquenessKey.objects.values_list("key", flat=True)) == {"acme:inbox-1", "globex:inbox-1", "inbox-1"}
 

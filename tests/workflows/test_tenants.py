@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import contextmanager
-from contextvars import ContextVar
 from uuid import uuid4
 
 import pytest
@@ -19,7 +17,6 @@ from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs import constraints, operations
 from django_pgbus.models import DeadLetter, Message, ProcessedEvent, StoredStep, WorkflowMessage
 from django_pgbus.tasks import redriving
-from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.workflows import waking
 from tests.brokers import inbox_tasks
 from tests.events.sample_handlers import ONCE, claim_event, pick_up, picked_up, publish_once
@@ -27,38 +24,19 @@ from tests.support import queueing
 from tests.support.factories import BlockedExecutionFactory
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import state
+from tests.support.tenants import MIDDLEWARE, selected, tenant
 from tests.support.transports import MEMORY_TRANSPORT
 from tests.workflows.waiting import dying_after_commit, receives, result, run_next, sleeper, unread
 
 pytestmark = queueing.COMMITTED
 
-selected = ContextVar("selected", default=None)
 keyed_in = []
-
-
-@contextmanager
-def tenant(name):
-    token = selected.set(name)
-    try:
-        yield
-    finally:
-        selected.reset(token)
-
-
-class Tenant(TenantAware):
-    name = "tenant"
-
-    def capture(self):
-        return selected.get()
-
-    def wrap(self, context, job):
-        return tenant(context)
 
 
 @pytest.fixture(autouse=True)
 def with_tenants(settings):
     inbox = inbox_tasks.inbox_settings({"TRANSPORT": MEMORY_TRANSPORT}, TASKS=[limited.module_path, merged.module_path])
-    settings.PGBUS = {**inbox, "MIDDLEWARE": [f"{__name__}.Tenant"]}
+    settings.PGBUS = {**inbox, "MIDDLEWARE": MIDDLEWARE}
     keyed_in.clear()
 
 

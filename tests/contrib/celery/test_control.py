@@ -27,7 +27,7 @@ from tests.contrib.celery.conftest import PGBUS
 from tests.processes.support.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.factories import BlockedExecutionFactory, IdleWorkerFactory, MessageFactory
-from tests.workflows.test_tenants import Tenant, tenant
+from tests.support.tenants import MIDDLEWARE, tenant
 
 pytestmark = pytest.mark.django_db
 
@@ -105,7 +105,7 @@ def test_a_job_that_waits_for_a_retry_is_revoked():
 
 
 def test_a_tenant_neither_revokes_nor_lists_the_task_of_another(settings):
-    settings.PGBUS = {**PGBUS, "MIDDLEWARE": [f"{Tenant.__module__}.Tenant"]}
+    settings.PGBUS = {**PGBUS, "MIDDLEWARE": MIDDLEWARE}
     with tenant("acme"):
         kept, revoked = tasks.add.delay(1, 1), tasks.add.delay(2, 2)
         revoked.revoke()
