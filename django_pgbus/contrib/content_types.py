@@ -18,7 +18,7 @@ from django_pgbus.postgres.tenants import tenant_alias
 @cache
 def separate_by_connection() -> None:
     """Replace the process's cache. Django makes `objects` as a copy of a local manager, and may do so again."""
-    model = apps.get_model("contenttypes", "ContentType")
+    model: Any = apps.get_model("contenttypes", "ContentType")
     for manager in (*model._meta.local_managers, *model._meta.managers):
         manager._cache = _CacheOfConnection()
 

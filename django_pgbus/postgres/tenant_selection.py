@@ -34,7 +34,7 @@ def latest(connection: Any) -> Any:
         return None
     selection = selections[-1]
     # The worker resets a thread's connection between jobs. In an event loop, it is another task that has changed it.
-    was_reset = selection.connection() is connection and selection.tenant is not connection.tenant
+    was_reset = selection.tenant is not connection.tenant and selection.connection() is connection
     return None if was_reset and not in_event_loop() else selection.tenant
 
 

@@ -7,7 +7,8 @@ from generators.common import code_list, table
 INTRO = """# Patches
 
 Python, psycopg, Django and Celery have no hooks for some things that a worker must know, such as which job started a thread.
-pgbus replaces these attributes instead. Importing pgbus replaces nothing in a module or class.
+pgbus replaces these attributes instead. Importing pgbus replaces nothing in a module or class. With django-tenants, every
+process gets one patch when Django starts, so that a call knows its tenant.
 
 Another library, such as a monitoring agent, may wrap the same attributes before or after pgbus does. If it has already
 wrapped one in a subclass, such as `threading.Timer.start`, pgbus patches that wrapper too. If it has put a proxy or a
@@ -34,7 +35,8 @@ A process reads the setting when it installs the patches, so `override_settings`
 This is what you give up:
 
 - `threads`: A job's own threads, `ThreadPool` calls and callbacks no longer work for it. In them, `current_job()` returns
-  None, `is_cancelled()` returns False, `report_progress()` does nothing, a workflow step raises `WorkflowError`, and log
+  None, no tenant is selected, `is_cancelled()` returns False, `report_progress()` does nothing,
+  a workflow step raises `WorkflowError`, and log
   lines are not kept with the job. The worker does not close their connections, and their statements and programs go on when
   it stops the job. A workflow's replay takes any thread that has started during the run for the job's own. If the code
   skips a stored step, the replay can then wait for it and fail the attempt.
