@@ -37,7 +37,7 @@ KEYWORDS = {
     "Stream consumer": set(inspect.signature(pgbus.consume).parameters) - {"stream"},
 }
 # These make sense for only one kind of declaration, whose own page describes them.
-UNLISTED = {"backend", "takes_context", "name", "group", "start", "route_to", "on_dead_letter"}
+UNLISTED = {"backend", "takes_context", "name", "group", "start", "route_to", "on_dead_letter", "per_tenant"}
 # Celery looks for these on a task, although its class has no default for them.
 CELERY_EXTRAS = {"queue", "autoretry_for", "dont_autoretry_for", "retry_backoff", "link_error"}
 
