@@ -19,7 +19,7 @@ from django_pgbus.execution.failures import describe
 from django_pgbus.tasks.quoted_credentials import without_quoted
 from django_pgbus.tasks.scrubbing import MASK
 from django_pgbus.testing import run_enqueued
-from tests.execution.test_failures import SHAPES, caught
+from tests.execution.error_shapes import SHAPES, caught
 from tests.support.sentry import recording_sentry, sent
 from tests.tasks import leaky, troubled
 from tests.tasks.leaky import KEY, URL
