@@ -10,6 +10,7 @@ from weakref import WeakKeyDictionary
 
 from asgiref.sync import sync_to_async
 from django.db import connections
+from django.db.models import Model
 
 from django_pgbus.contrib import content_types
 from django_pgbus.exceptions import GiveUp
@@ -44,12 +45,13 @@ class TenantMiddleware(TenantAware):
         tenant = _callers_tenant()
         if tenant is None or tenant.schema_name != context:  # A subclass has captured something else.
             return None
-        if getattr(tenant, "pk", None) is not None:
-            return str(tenant.pk)
+        if isinstance(tenant, Model) and not tenant._state.adding:
+            return str(tenant._meta.pk.to_python(tenant.pk))
         if not hasattr(tenant, "pgbus_id"):  # The object stands for the tenant until its block ends.
-            if (stored := run_query(_stored_tenant, context)) is None:
+            # In a data migration, the table may lack some of the model's columns.
+            if (id := run_query(_tenants_named(context).values_list("pk", flat=True).first)) is None:
                 return None
-            tenant.pgbus_id = stored.pk
+            tenant.pgbus_id = id
         return str(tenant.pgbus_id)
 
     def is_selected_here(self, context: Any) -> bool:
@@ -75,12 +77,12 @@ class TenantMiddleware(TenantAware):
         # The ORM uses the connection of asgiref's thread, while `connection.tenant` in a coroutine reads another one.
         tenant = await sync_to_async(_find_tenant)(context)
         _prepare_run(job, tenant)
-        thread_selection = await sync_to_async(_select)(tenant)
+        thread_selection = await sync_to_async(tenant_selection.enter_block)(_select, tenant)
         try:
             with _selected(tenant):
                 yield
         finally:
-            await sync_to_async(_restore)(thread_selection)
+            await sync_to_async(tenant_selection.exit_block)(_restore, thread_selection)
 
 
 def _callers_tenant() -> Any:
@@ -124,7 +126,7 @@ def _find_tenant(schema_name: str | None) -> Any:
     """Return the tenant of a schema, or None for the public schema."""
     if schema_name is None:
         return None
-    if (tenant := _stored_tenant(str(schema_name))) is None:
+    if (tenant := _tenants_named(str(schema_name)).first()) is None:
         # PostgreSQL skips a missing schema in the search path, so the job would use the public tables.
         raise GiveUp(f"The job was enqueued in the schema {schema_name!r}, but no tenant has that schema.")
     if isinstance(schema_name, TenantName) and schema_name.id != str(tenant.pk):
@@ -135,9 +137,9 @@ def _find_tenant(schema_name: str | None) -> Any:
     return tenant
 
 
-def _stored_tenant(schema_name: str) -> Any:
+def _tenants_named(schema_name: str) -> Any:
     # Name the alias, because a replica may not have a new tenant yet.
-    return _utils().get_tenant_model().objects.using(tenant_alias()).filter(schema_name=schema_name).first()
+    return _utils().get_tenant_model().objects.using(tenant_alias()).filter(schema_name=schema_name)
 
 
 def _is_on_connection(tenant: Any) -> bool:
@@ -147,11 +149,11 @@ def _is_on_connection(tenant: Any) -> bool:
 
 @contextmanager
 def _selected(tenant: Any) -> Iterator[None]:
-    previous_selection = _select(tenant)
+    previous_selection = tenant_selection.enter_block(_select, tenant)
     try:
         yield
     finally:
-        _restore(previous_selection)
+        tenant_selection.exit_block(_restore, previous_selection)
 
 
 def _select(tenant: Any) -> tuple[Any, bool] | None:

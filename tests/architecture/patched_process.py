@@ -37,6 +37,7 @@ def set_up(*apps, **pgbus):
         DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "unused"}},
         TASKS={"default": {"BACKEND": "django_pgbus.PgbusBackend"}},
         PGBUS=pgbus,
+        TENANT_MODEL="auth.User",  # Importing the models of django-tenants reads it.
     )
     django.setup()
 
@@ -107,10 +108,14 @@ def forward(wrapped, instance, args, kwargs):
     return wrapped(*args, **kwargs)
 
 
+class Meta:
+    app_label = "auth"  # A subclass of a model needs an app.
+
+
 STAND_INS = {
     "proxy": lambda original: wrapt.FunctionWrapper(original, forward),
     "function": lambda original: wraps(original, updated=())(lambda *args, **kwargs: original(*args, **kwargs)),
-    "subclass": lambda original: type(original.__name__, (original,), {}),
+    "subclass": lambda original: type(original.__name__, (original,), {"__module__": __name__, "Meta": Meta}),
 }
 
 

@@ -9,7 +9,7 @@ from django.contrib.contenttypes.models import ContentType
 from django.db import connection
 from django.http import HttpResponse
 from django.urls import path
-from django_tenants.utils import schema_context
+from django_tenants.utils import schema_context, tenant_context
 
 import django_pgbus as pgbus
 from django_pgbus import task
@@ -42,6 +42,37 @@ async def select_and_enqueue(name):
         await compare.aenqueue("selected", name)
         await sync_to_async(enqueue_in)("globex")
         await asyncio.to_thread(compare.enqueue, "selected, to_thread", name)
+        await sync_to_async(enqueue_in_own_tenant_again)()
+
+
+def enqueue_in_own_tenant_again():
+    own = connection.tenant
+    with schema_context("public"), tenant_context(own):
+        compare.enqueue("selected again", own.schema_name)
+
+
+def select_without_block(name):
+    connection.set_schema(name)
+    compare.enqueue("selected without a block", name)
+    connection.set_schema_to_public()
+    connection.close()
+
+
+async def overlap(name, entered, may_leave, own):
+    with schema_context(name):
+        entered.set()
+        await may_leave.wait()
+    await compare.aenqueue("after overlapping blocks", own)
+
+
+async def overlap_two_blocks(own):
+    """The block that began first also ends first."""
+    second_entered, first_left = asyncio.Event(), asyncio.Event()
+    first = asyncio.create_task(overlap("globex", asyncio.Event(), second_entered, own))
+    second = asyncio.create_task(overlap("acme", second_entered, first_left, own))
+    await first
+    first_left.set()
+    await second
 
 
 async def from_coroutine(own):
@@ -50,9 +81,12 @@ async def from_coroutine(own):
     await asyncio.gather(*map(select_and_enqueue, ["acme", "globex", "public"]))
     await select_and_enqueue("globex")
     await compare.aenqueue("after a block", own)
+    await overlap_two_blocks(own)
+    await sync_to_async(select_without_block, thread_sensitive=False)("globex")
+    await compare.aenqueue("after a helper thread", own)
 
 
-CALLS_OF_COROUTINE = 15
+CALLS_OF_COROUTINE = 23
 
 
 @task(max_attempts=1)
