@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.formats.payload import decode_result
-from django_pgbus.tasks.credentials import is_credential, may_hold_credentials
+from django_pgbus.tasks.credentials import is_credential, may_be_text_tokens, may_hold_credentials
 from django_pgbus.tasks.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import readable_of, sensitive_of
@@ -101,7 +101,9 @@ def credentials_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]
     """Return the values of one call that are named like credentials, by a key or by the parameter that receives them."""
     readable = readable_of(task)
     parameters = [name for name in sensitive_of(task) if is_credential(name, readable)]
-    by_parameter = [_secret_parts(value) for value in _values_of(task, args, kwargs, parameters)]
+    by_parameter = [
+        _secret_parts(name, value) for name in parameters for value in _values_of(task, args, kwargs, [name])
+    ]
     return secrets_in([list(args), dict(kwargs)], readable=readable) + by_parameter
 
 
@@ -238,15 +240,15 @@ def _is_sensitive(key: object, value: Any, names: Collection[str], readable: Col
 def secrets_in(body: Any, names: Collection[str] = (), readable: Collection[str] = ()) -> list[Any]:
     """Return what to mask in other texts for each sensitive key, at any depth of `body`."""
     items = sensitive_items(body, names, readable)
-    return [value if isinstance(value, str) or key in names else _secret_parts(value) for key, value in items]
+    return [value if isinstance(value, str) or key in names else _secret_parts(key, value) for key, value in items]
 
 
-def _secret_parts(credential: Any) -> Any:
+def _secret_parts(name: str, credential: Any) -> Any:
     """Of a dict such as `auth={"user_id": 1001, "key": ...}`, keep the long values. Short ones occur in any text."""
-    if isinstance(credential, dict):
+    if isinstance(credential, dict) or may_be_text_tokens(name):
         return [text for text in strings_in(credential) if len(text) >= _MIN_NESTED_SECRET_LENGTH]
     if isinstance(credential, (list, tuple)):
-        return [_secret_parts(item) if isinstance(item, dict) else item for item in credential]
+        return [_secret_parts(name, item) if isinstance(item, dict) else item for item in credential]
     return credential
 
 

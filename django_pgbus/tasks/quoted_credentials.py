@@ -10,7 +10,7 @@ import re
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from django_pgbus.tasks.credentials import is_credential
+from django_pgbus.tasks.credentials import is_credential, may_be_text_tokens
 from django_pgbus.tasks.scrubbing import MASK
 
 Span = tuple[int, int]
@@ -22,10 +22,12 @@ _START: Final = re.compile(
       ^(?P<indent>[ |]*+)File[ ]"[^\n]*+(?:\n(?P=indent)[ ][ ][^\n]*+)*+  # A traceback's source lines are skipped.
     | ://[^/:@\s]*+:(?!\d++[?\#'",])(?P<password>[^/\s]+)@
     | ://(?P<long_user>[\w-]{20,}+):?@                                    # A token can take the place of the user.
+    | \bBearer[ ](?P<bearer>[\w.~+/=-]{20,}+)
     | (?:%3F|%26|(?<![\w.-]))(?P<name>[\w.-]++)
       (?: (?P<equals>\]?=(?!=)|%3D|\)=\()                                 # as in a URL, a repr or PostgreSQL's errors
         | \\*+['"](?:(?P<dict_colon>[ ]?:)|(?P<comma>,))[ ]?
         | :(?!//)[ ]? )
+    | (?<![\w-])--(?P<option>[\w-]++)[ ]                                  # as in a shell's command
     """,
     re.VERBOSE | re.MULTILINE,
 )
@@ -59,15 +61,21 @@ def _spans(text: str, readable: Collection[str]) -> Iterator[Span]:
     position = 0
     while found := _START.search(text, position):
         position = found.end()
-        if found["password"] or found["long_user"]:
-            start, end = found.span("password" if found["password"] else "long_user")
-        elif is_credential(found["name"], readable) and (span := _value_after(found)):
+        if found.lastgroup in ("password", "long_user", "bearer"):
+            start, end = found.span(found.lastgroup)
+        elif is_credential(found["name"] or found["option"], readable) and (span := _value_after(found)):
             start, end = span
         else:
             continue
         position = max(position, end)
-        if text[start:end] not in _NO_SECRETS:
+        if not _is_harmless(found["name"] or "", text[start:end]):
             yield start, end
+
+
+def _is_harmless(name: str, value: str) -> bool:
+    is_count = may_be_text_tokens(name) and value.isdigit()
+    is_working_directory = name in ("PWD", "OLDPWD") and value.startswith("/")
+    return value in _NO_SECRETS or is_count or is_working_directory
 
 
 def _value_after(name: re.Match[str]) -> Span | None:
@@ -83,7 +91,8 @@ def _value_after(name: re.Match[str]) -> Span | None:
     word = _WORD.match(text, position)
     assert word is not None
     start, end = _without_punctuation(word)
-    is_header = bool(word["scheme"]) or "-" in name["name"]
+    is_plain_word = text[start:end].isalpha() and text[start:end].islower()
+    is_header = bool(word["scheme"]) or ("-" in (name["name"] or "") and not is_plain_word)
     looks_like_key = not name["comma"] and any(map(str.isdigit, text[start:end]))
     is_secret = end - start >= MIN_KEY_LENGTH and (is_header or looks_like_key)
     if not is_secret:

@@ -16,8 +16,9 @@ from sentry_sdk.tracing_utils import record_sql_queries
 
 from django_pgbus import models, signals
 from django_pgbus.execution.failures import describe
+from django_pgbus.tasks.masking import secrets_in
 from django_pgbus.tasks.quoted_credentials import without_quoted
-from django_pgbus.tasks.scrubbing import MASK
+from django_pgbus.tasks.scrubbing import MASK, Scrubber
 from django_pgbus.testing import run_enqueued
 from tests.execution.error_shapes import SHAPES, caught
 from tests.support.sentry import recording_sentry, sent
@@ -40,12 +41,17 @@ QUOTES = [
     "Authorization: Bearer $\r\nHost: maps.test",
     "[(b'x-api-key', b'$')]",
     "Invalid token: $.",
+    "Command 'deploy --force --token $ --quiet' returned 1",
 ]
 ORDINARY = [
     "Invalid token: expired",
     "Unexpected token: identifier",
     "Invalid token: Token is expired",
     "password=None, requires_auth=True, max_tokens=12345678, cache_key='user-12345'",
+    "user-auth: connection refused",
+    "{'x-ratelimit-limit-tokens': '150000', 'tokens': 1500} tokens=1500",
+    "PWD=/srv/shop/current",
+    "The option --token requires a value",
     "Unknown fields: ('password', 'password2')",
     "http://maps.test:8000?email=ann@example.com and ssh://git@git.test",
     str(ValidationError({"password": "This field is required."})),
@@ -59,6 +65,17 @@ def test_only_the_credential_is_masked(quote, secret):
     failure = describe(caught(ValueError(quote.replace("$", secret))))
     assert str(failure.exc_info) == quote.replace("$", MASK)
     assert KEY not in failure.traceback
+
+
+def test_a_bearer_token_is_masked_without_the_name_of_its_header():
+    failure = describe(caught(ValueError(f"Invalid header value: 'Bearer {KEY}0123456789\\n'")))
+    assert KEY not in failure.traceback
+
+
+@pytest.mark.parametrize("tokens", [1500, ["order", "failed"]])
+def test_the_tokens_of_a_text_are_not_searched_in_other_texts(tokens):
+    scrub = Scrubber(secrets_in({"usage": {"tokens": tokens}, "device_tokens": [KEY]}))
+    assert scrub(f"order 1500 failed for {KEY}") == f"order 1500 failed for {MASK}"
 
 
 @pytest.mark.parametrize("text", ORDINARY)
@@ -83,7 +100,9 @@ def test_an_attribute_of_a_wrapped_error_is_masked():
     assert KEY not in describe(caught(ValueError(leaky.Refused(KEY)))).traceback
 
 
-@pytest.mark.parametrize("unit", ["a", "\\", " ", "token:", "token=", "token='", "token',", "://a:", "%3F", "a=b; "])
+@pytest.mark.parametrize(
+    "unit", ["a", "\\", " ", "token:", "token=", "token='", "token',", "://a:", "%3F", "a=b; ", "-", "--a ", "Bearer "]
+)
 def test_a_repetitive_text_is_not_read_again_at_each_position(unit):
     """That would take hours."""
     assert without_quoted(f"token:{unit * 100_000}\n?token={KEY}").endswith(MASK)
