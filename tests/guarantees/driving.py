@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 import uuid
 from contextlib import nullcontext
 from datetime import timedelta
@@ -10,6 +11,7 @@ from django.db import transaction
 from django.utils import timezone
 
 import django_pgbus
+from django_pgbus.execution.concluding import SHORT_RUN_SECONDS
 from django_pgbus.joblogs.reading import logs_of
 from django_pgbus.jobs import operations
 from tests.guarantees.project import celery_app, journal, tasks, work
@@ -249,6 +251,7 @@ def requeue_running(job, last_order=None):
     old_delivery = job.stored().delivery
     assert operations.requeue_running([job.id]) == [job.id]
     if last_order:
+        time.sleep(SHORT_RUN_SECONDS)  # A shorter run reports its success without reading its row.
         job.tell(last_order)
     until(runs_again)
     job.tell("succeed", run=2)
