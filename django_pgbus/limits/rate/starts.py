@@ -12,6 +12,7 @@ and B the one for 10.1, but no thread is free until 10.1. A's token has expired,
 
 from __future__ import annotations
 
+import math
 import sys
 import threading
 import time
@@ -309,13 +310,13 @@ class PacedJobs:
         self.unspent.extend(tokens_of_locked_keys)  # The next call tries these again.
         return True
 
-    def count_held(self, group: QueueGroup) -> int:
-        """Return how many jobs of `group` are held back until their tokens are due. They count against its capacity."""
+    def count_held(self, group: QueueGroup, due_by: float = math.inf) -> int:
+        """Return how many jobs of `group` are held back for tokens that are due by this monotonic time."""
         if not self._held_jobs:  # This is the usual case, and needs no lock.
             return 0
 
         with self._changed:
-            return sum(job.group is group for job in self._held_jobs)
+            return sum(job.group is group and job.due <= due_by for job in self._held_jobs)
 
     def take_held(self, queues: Container[str] | None = None) -> list[Delivery]:
         """Remove and return the held jobs of these queues, which have been paused, or all held jobs if `queues` is None."""

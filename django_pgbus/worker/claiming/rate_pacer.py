@@ -9,7 +9,7 @@ their tokens are due. Only the consumer's thread calls this module, except where
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from django_pgbus.limits.rate import pacing
@@ -17,12 +17,15 @@ from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.limits.rate.pacing import Head
 from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
+from django_pgbus.limits.rate.tokens import clock
 from django_pgbus.queues.message import Level
-from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.pools.queue_group import BUFFER_SECONDS, QueueGroup
 
 CAPACITY_CHECK_INTERVAL_SECONDS: Final = 0.01
 CLAIMABLE_NOW: Final = 0  # what `Backlog.next_due()` returns in place of a time if a job can be claimed at once
 PREPARE_BEFORE_CLAIMABLE_SECONDS: Final = 1.5
+# A run time omits the worker's own work, so even the shortest jobs are expected to start no faster than this.
+MAX_STARTS_PER_SECOND: Final = 1000
 
 
 class RatePacer:
@@ -143,6 +146,25 @@ class RatePacer:
         if has_room and ready_jobs_are_unchanged:
             return backlog.choose(limit, {}, paused)
         return {}
+
+    def startable(self, group: QueueGroup, heads: Collection[Head], limit: int) -> int:
+        """
+        Return how many jobs, up to `limit`, to claim from these keys, so that each has a thread before its token expires.
+
+        One key spaces its own tokens, and its jobs share them. But the tokens of many keys are all due at once, and each
+        that expires costs its job a transaction.
+        """
+        if len({head.key for head in heads}) <= 1:
+            return limit
+
+        lifetime = min(head.token_lifetime for head in heads)
+        starts_per_second = min(group.buffer_size() / BUFFER_SECONDS, MAX_STARTS_PER_SECOND)
+        jobs_in_time = max(1, group.free_threads()) + starts_per_second * lifetime
+
+        end_of_claim = time.monotonic() + clock.lead
+        jobs_ahead = self.paced.count_held(group, due_by=end_of_claim) + group.threads.buffered_overtaking
+        room = jobs_in_time - jobs_ahead
+        return int(min(limit, room)) if room >= jobs_ahead else 0  # To save statements, wait for a larger batch.
 
     def on_claimed(self, group: QueueGroup, heads: Iterable[Head], count: int) -> None:
         """Update the backlogs after a claim from the keys of these heads has returned `count` jobs."""
