@@ -1,4 +1,4 @@
-"""The benchmarks' relays, which add latency and count round trips."""
+"""The benchmarks' relay, which adds latency."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ import tempfile
 
 import pytest
 
-from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from tools.benchmarks.latency_relay import HOST, LatencyRelay
-from tools.benchmarks.server import Server
-from tools.benchmarks.trip_counter import counted
 
 
 @contextlib.contextmanager
@@ -47,21 +44,3 @@ def test_latency_relay_holds_requests_unless_the_latency_is_suspended():
             assert client.recv(1) == reply
         with pytest.raises(BlockingIOError):
             server.recv(1, socket.MSG_DONTWAIT)
-
-
-@pytest.mark.release
-def test_trip_counter_counts_each_trip_that_ends_a_transaction():
-    try:
-        find_binaries()
-    except EmbeddedPostgresError as error:
-        pytest.skip(str(error))
-    ended = {"CREATE TABLE t (n int)": 1, "SELECT 1": 1, "BEGIN": 0, "INSERT INTO t VALUES (1)": 0, "COMMIT": 1}
-    with (
-        contextlib.closing(Server.embedded()) as server,
-        server.fresh("empty", lambda database: None) as direct,
-        counted(server, direct) as (database, trips),
-        database.connect(application_name="caller") as connection,
-    ):
-        for message in ended:
-            connection.execute(message)
-    assert [(trip.application, trip.transactions) for trip in trips] == [("caller", count) for count in ended.values()]

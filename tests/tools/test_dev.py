@@ -14,7 +14,7 @@ import pytest
 import dev as dev_script
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from tests.settings import temporary_server_directory
-from tools.benchmarks.publish import summarize
+from tools.benchmarks.publish import merge, newest, summarize
 
 ROOT = Path(__file__).parents[2]
 SEED = os.environ.get("PGBUS_TEST_SEED", "1")
@@ -163,10 +163,10 @@ def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_pr
 def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs, parts):
     result = dev_json("bench", "options", "--runs=1", "--jobs=50", f"--parts={parts}")
     assert result["checks"] == {"doubled": 0, "failed": 0, "lost": 0}
-    assert len(result["ratios"]) == (1 if parts else 7)
+    assert len(result["ratios"]) == (1 if parts else 6)
     for name, ratio in result["ratios"].items():
         part, baseline = name.split("_vs_")
-        assert baseline == {"ordered": "limit_1", "lone_tenant": "waiting"}.get(part, "plain")
+        assert baseline == {"ordered": "limit_1"}.get(part, "plain")
         assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
 
 
@@ -178,8 +178,9 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
     [
         (["drain"], {"bare", "pgbus"}),
         (["keys", "--parts=duplicate,unique_limit_4"], {"pgbus_duplicate", "pgbus_unique_limit_4"}),
+        (["keys", "--parts=event_limit_4"], {"pgbus_event_limit_4"}),
     ],
-    ids=["drain", "keys"],
+    ids=["drain", "keys", "events"],
 )
 def test_bench_measures_a_backlog_in_every_run(postgres_programs, arguments, figures):
     options = ["--runs=2", "--jobs=20", "--seconds=0.2", "--json"]
@@ -200,38 +201,19 @@ def test_bench_disk_counts_what_each_kind_of_work_keeps(postgres_programs):
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-def test_bench_fleet_measures_each_number_of_processes(postgres_programs):
-    median = dev_json("bench", "fleet", "--runs=1", "--jobs=10", "--parts=1,2")["median"]
-    assert list(median) == [f"{name}_{size}" for size in (1, 2) for name in ("commits", "connections", "lag_ms")]
-    assert min(median.values()) > 0
+def test_bench_overhead_runs_each_job_once_with_and_without_additions(postgres_programs):
+    result = json.loads(dev("bench", "overhead", "--runs=1", "--jobs=20", "--json", BENCH_PEERS="").splitlines()[-1])
+    assert result["checks"] == {"lost": 0, "doubled": 0, "over_limit": 0, "extra_receiver_calls": 0}
+    assert min(result["median"][name] for name in ("pgbus_empty", "pgbus_empty_unique")) > 0
+    assert min(result["ratios"][f"{name}_vs_plain"] for name in ("receiver", "monitoring")) > 0
 
 
-@pytest.mark.release
-@pytest.mark.processes
-@pytest.mark.timeout(300)
-def test_bench_load_measures_each_kind_at_each_rate(postgres_programs):
-    median = dev_json("bench", "load", "--runs=1", "--seconds=0.5")["median"]
-    for kind in ("entry", "keyed", "job"):
-        for rate in (2, 12, 30):
-            assert 0 < median[f"{kind}_{rate}_p50_ms"] <= median[f"{kind}_{rate}_p95_ms"]
-
-
-@pytest.mark.release
-@pytest.mark.processes
-@pytest.mark.timeout(300)
-def test_bench_receiver_calls_the_receiver_once_for_each_job(postgres_programs):
-    report = dev_json("bench", "receiver", "--runs=1", "--jobs=1000")
-    assert report["checks"] == {"lost": 0, "doubled": 0, "wrong_receiver_calls": 0}
-    assert report["ratios"]["drain"] > 0
-
-
-@pytest.mark.release
-@pytest.mark.processes
-@pytest.mark.timeout(300)
-def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
-    median = dev_json("bench", "heldkey", "--runs=1", "--jobs=10", "--parts=limited_held")["median"]
-    assert list(median) == [f"limited_held_{name}" for name in (1, 2, 3, 4, "after")]
-    assert min(median.values()) > 0
+def test_a_partial_result_stays_beside_the_older_one_until_the_next_whole_result():
+    old = {"measured": "2026-01-01", "figures": {"drain": 1, "memory": 1}}
+    part = {"measured": "2026-01-02", "figures": {"drain": 2}, "settings": {"parts": ["drain"]}}
+    record = merge({"pool": old, "keys": old}, {"pool": part}, partial=True)
+    assert (newest(record, "pool", "drain"), newest(record, "pool", "memory")) == (part, old)
+    assert merge(record, {"pool": old}, partial=False) == {"pool": old, "keys": old}
 
 
 @pytest.mark.release

@@ -5,7 +5,6 @@ The jobs write them, and the benchmark reads them. The folder is
 `BENCH_RUN`.
 
     PROCESS_THREAD.count    how many jobs that thread started, when the first and when the last
-    PROCESS.stamps          one line "number seconds" for each job whose start is timed
     marks                   one byte for each numbered job: how often it started
 """
 
@@ -24,7 +23,6 @@ SLOT: Final = struct.Struct("<Qdd")  # count, first start, last start
 RUN: Final = Path(os.environ.get("BENCH_RUN", "."))
 
 _mine = threading.local()
-_open_stamps: dict[int, int] = {}
 _open_marks: dict[int, mmap.mmap] = {}
 
 
@@ -50,14 +48,6 @@ def _new_slot(now: float) -> list[Any]:
     memory = mmap.mmap(file, SLOT.size)
     os.close(file)
     return [memory, 0, os.getpid(), now]
-
-
-def stamp(number: int) -> None:
-    """Write down that this job started now."""
-    now, me = time.time(), os.getpid()
-    if me not in _open_stamps:
-        _open_stamps[me] = os.open(RUN / f"{me}.stamps", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    os.write(_open_stamps[me], f"{number} {now!r}\n".encode())
 
 
 def mark(number: int) -> None:
@@ -102,15 +92,6 @@ class Counters:
         if not slots:
             return Starts(0, 0.0, 0.0)
         return Starts(sum(s[0] for s in slots), min(s[1] for s in slots), max(s[2] for s in slots))
-
-    def stamps(self) -> dict[int, list[float]]:
-        """Return when each numbered job started, each time it did."""
-        moments: dict[int, list[float]] = {}
-        for file in self.folder.glob("*.stamps"):
-            for line in file.read_text().splitlines():
-                number, moment = line.split()
-                moments.setdefault(int(number), []).append(float(moment))
-        return moments
 
     def marks(self) -> tuple[int, int]:
         """Return how many numbered jobs never started, and how many starts were one too many."""

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from dataclasses import dataclass
 from typing import Final
 
-from tools.benchmarks import machine
 from tools.benchmarks.counters import Counters
 from tools.benchmarks.server import Database
 from tools.benchmarks.systems import System, Worker
@@ -44,26 +42,11 @@ def _go_on(worker: Worker, waited: float, count: int) -> None:
         raise worker.failed(f"has started nothing for {PATIENCE:g} s, after {count} jobs")
 
 
-@dataclass(frozen=True, slots=True)
-class Drained:
-    """A queue emptied: jobs a second until the last was settled, and what it cost."""
-
-    rate: float
-    started: int
-    worker_us: float  # processor time of the worker for one job, in microseconds
-
-
-def drain(system: System, counters: Counters, database: Database, jobs: int, *options: str) -> Drained:
-    """Start a worker on a full queue and measure from the first start until everything is settled."""
-    with Worker(system, counters, database, *options) as worker, database.asking(PENDING) as pending:
-        watch(worker, counters, 1)
-        before = machine.processor_seconds(worker.pid)  # what the start of an interpreter costs is no job's
+def drain(system: System, counters: Counters, database: Database, jobs: int) -> None:
+    """Run a worker until all jobs are settled."""
+    with Worker(system, counters, database) as worker, database.asking(PENDING) as pending:
         watch(worker, counters, jobs)
         waited = time.monotonic()
         while pending():
             _go_on(worker, waited, jobs)
-            time.sleep(0.005)
-        ended = time.time()
-        spent = machine.processor_seconds(worker.pid) - before
-        starts = counters.starts()
-    return Drained(jobs / (ended - starts.first), starts.count, spent / jobs * 1e6)
+            time.sleep(LOOK)

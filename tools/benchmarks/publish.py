@@ -1,9 +1,10 @@
 """
 Copy results into the manual's record, and draw the manual's chart from that record.
 
-    python -m tools.benchmarks.publish [FILE]
+    python -m tools.benchmarks.publish [FILE] [--partial]
 
 FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. The chart needs matplotlib.
+With `--partial`, results are kept beside the older ones, as `NAME --parts PARTS`, until the next whole result.
 """
 
 from __future__ import annotations
@@ -51,6 +52,22 @@ def as_text(benchmarks: dict[str, Any]) -> str:
     return f'{{"format": {json.dumps(FORMAT)}, "benchmarks": {{\n{lines}\n}}}}\n'
 
 
+def merge(benchmarks: dict[str, Any], results: dict[str, Any], *, partial: bool) -> dict[str, Any]:
+    """Return the record with the results in it."""
+    if partial:
+        return benchmarks | {
+            f"{name} --parts {','.join(result['settings'].get('parts', ()))}": result
+            for name, result in results.items()
+        }
+    return {key: old for key, old in benchmarks.items() if key.partition(" --parts ")[0] not in results} | results
+
+
+def newest(benchmarks: dict[str, Any], benchmark: str, figure: str) -> dict[str, Any]:
+    """Return the newest of a benchmark's results, preferring those that have the figure."""
+    results = [result for key, result in benchmarks.items() if key.partition(" --parts ")[0] == benchmark]
+    return max(results, key=lambda result: (figure in result["figures"], result["measured"]))
+
+
 def draw(benchmarks: dict[str, Any], path: Path) -> None:
     """Draw each system's median drain rate as a bar, with a line from its slowest to its fastest run."""
     from matplotlib import rc_context
@@ -60,10 +77,11 @@ def draw(benchmarks: dict[str, Any], path: Path) -> None:
     panels = chart.subplots(len(PANELS), sharex=True, height_ratios=[len(bars) for bars in PANELS.values()])
     for panel, (benchmark, bars) in zip(panels, PANELS.items(), strict=True):
         for name, label in bars.items():
-            rates = [run[name] for run in benchmarks[benchmark]["runs"] if name in run]
+            result = newest(benchmarks, benchmark, name)
+            rates = [run[name] for run in result["runs"] if name in run]
             if len(rates) < 2:
                 sys.exit(f"Expected several runs of {name}, found {len(rates)}. Run `{benchmark}` with its peers.")
-            median, lowest, highest = benchmarks[benchmark]["figures"][name], min(rates), max(rates)
+            median, lowest, highest = result["figures"][name], min(rates), max(rates)
             color = "#2b8a63" if label.startswith("django-pgbus") else "#adb5bd"
             bar = panel.barh(label, median, xerr=[[median - lowest], [highest - median]], color=color)
             panel.bar_label(bar, fmt="{:,.0f}", padding=4)
@@ -90,10 +108,11 @@ def read_results(file: Path | None) -> dict[str, Any]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("file", nargs="?", type=Path)
+    parser.add_argument("--partial", action="store_true", help="keep the older results of the same benchmarks")
     arguments = parser.parse_args()
     record = FOLDER / "record.json"
     benchmarks = json.loads(record.read_text(encoding="utf-8"))["benchmarks"]
-    benchmarks |= read_results(arguments.file)
+    benchmarks = merge(benchmarks, read_results(arguments.file), partial=arguments.partial)
     draw(benchmarks, FOLDER / "drain.svg")
     record.write_text(as_text(benchmarks), encoding="utf-8")
 

@@ -9,6 +9,7 @@ The parts, for `--parts` (all run by default):
     key_per_job        a concurrency limit of 1, and each job has its own key
     unique_limit_4     both `unique` and `limit_4`
     event              an event with its own id, and one idempotent handler
+    event_limit_4      both `event` and `limit_4`
 
 Each job inserts one row through the ORM. The parts run one after another. A turn lasts about `--seconds`, and has at most
 `--jobs` (`everyday/drains.py`). Figures are named SYSTEM_PART, and count jobs or calls a second.
@@ -16,16 +17,15 @@ Each job inserts one row through the ORM. The parts run one after another. A tur
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.cases.everyday import CONN_MAX_AGE
-from tools.benchmarks.everyday.drains import Drains
+from tools.benchmarks.everyday.drains import drain_each_part
 from tools.benchmarks.everyday.duplicates import Duplicates
-from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
+from tools.benchmarks.everyday.installation import POSTGRES, Installation
 from tools.benchmarks.everyday.queues import PEERS, PGBUS, PGQUEUER, Queue, Rules, installed_peers
 from tools.benchmarks.figures import median_ratio
 from tools.benchmarks.report import Report
@@ -38,6 +38,7 @@ PARTS: Final = {
     "limit_4": Rules(limit=4),
     "unique_limit_4": Rules(unique=True, limit=4),
     "event": Rules(unique=True),
+    "event_limit_4": Rules(unique=True, limit=4),
 }
 # A transaction promotes the jobs of at most 1,000 keys. With more, a turn of `key_per_job` would time the wait for a sweep.
 LARGEST_BACKLOG: Final = 1000
@@ -49,6 +50,7 @@ SUPPORTED: Final = {
 }
 OVERRIDES: Final[dict[str, dict[str, Any]]] = {
     "pgbus_event": {"kind": "event"},
+    "pgbus_event_limit_4": {"kind": "event"},
     # With an idle thread, each job of a lock waits for Procrastinate's poll of five seconds.
     "procrastinate_limit_1": {"worker": "django procrastinate worker --concurrency 1"},
 }
@@ -59,22 +61,11 @@ def run(bench: Bench) -> Report:
     if unknown := set(parts) - set(PARTS):
         raise SystemExit(f"Unknown part of `keys`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
     peers, versions = installed_peers([peer for peer in (*PEERS, PGQUEUER) if peer.name in SUPPORTED])
-    runs: list[dict[str, float]] = [{} for _ in range(bench.runs)]
-    settings_by_part: dict[str, object] = {}
-    checks: Counter[str] = Counter()
-    for part in parts:
-        installations = list(choose(part, [PGBUS, *peers]))
-        part_bench = replace(bench, name=f"{bench.name} {part}", jobs=bench.jobs or LARGEST_BACKLOG)
-        drains = Drains(part_bench, installations, bench.seconds)
-        with running(installations):
-            part_runs = drains.measure()
-            checks.update(drains.faults())
-        for figures, part_figures in zip(runs, part_runs, strict=False):  # `--calm` can leave fewer runs, or more.
-            figures |= part_figures
-        settings_by_part[part] = drains.describe()
+    installations = {part: list(choose(part, [PGBUS, *peers])) for part in parts}
+    runs, drains, checks = drain_each_part(replace(bench, jobs=bench.jobs or LARGEST_BACKLOG), installations)
     return Report(
         bench=bench.name,
-        settings=bench.settings(parts=parts, drains=settings_by_part) | {"versions": versions, "postgres": POSTGRES},
+        settings=bench.settings(parts=parts, drains=drains) | {"versions": versions, "postgres": POSTGRES},
         runs=runs,
         ratios={
             f"{part}_vs_{peer.name}": median_ratio(runs, f"pgbus_{part}", f"{peer.name}_{part}")
@@ -82,7 +73,7 @@ def run(bench: Bench) -> Report:
             for peer in peers
             if part in SUPPORTED[peer.name]
         },
-        checks=dict(checks),
+        checks=checks,
     )
 
 

@@ -5,7 +5,6 @@ The parts, for `--parts` (all run by default):
 
     limit_1, limit_4   a concurrency limit of 1 or 4, with one key
     ordered            limit_1 with ordered=True, relative to limit_1
-    lone_tenant        a concurrency limit of 24 on four threads, relative to no limit; both tasks also sleep for 10 ms
     many_keys          a concurrency limit of 1, with 200 keys
     rate               a rate limit of 100,000 a second, which is never reached
     transactional      transactional=True
@@ -26,9 +25,8 @@ from tools.benchmarks.figures import median_ratio, rounded
 from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS, Worker
 
-PARTS: Final = ("limit_1", "limit_4", "ordered", "lone_tenant", "many_keys", "rate", "transactional")
-BASELINES: Final = dict.fromkeys(PARTS, "plain") | {"ordered": "limit_1", "lone_tenant": "waiting"}
-THREADS: Final = {"waiting": 4, "lone_tenant": 4}  # Other tasks run with the worker's default.
+PARTS: Final = ("limit_1", "limit_4", "ordered", "many_keys", "rate", "transactional")
+BASELINES: Final = dict.fromkeys(PARTS, "plain") | {"ordered": "limit_1"}
 JOBS: Final = 6000
 SECONDS: Final = 4.0
 MODULE: Final = "tools.benchmarks.project.options"
@@ -75,8 +73,7 @@ def drain(bench: Bench, task: str, jobs: int, seconds: float, checks: Counter[st
     with bench.fresh() as database:
         OURS.run(bench.counters, database, task, jobs, module=MODULE)
         database.settle()
-        options = [f"--threads={THREADS[task]}"] if task in THREADS else []
-        with Worker(OURS, bench.counters, database, *options) as worker, database.asking(PROGRESS) as progress:
+        with Worker(OURS, bench.counters, database) as worker, database.asking(PROGRESS) as progress:
             wait_for(worker, database, "SELECT count(*) > 1 FROM options_row")
             deadline = time.monotonic() + seconds
             while progress() < jobs and time.monotonic() < deadline:

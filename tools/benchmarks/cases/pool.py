@@ -13,6 +13,8 @@ process pool runs. The systems take turns at each measurement:
     two_*             the last two figures with two children
     drain             tasks that insert one row, a second, from backlogs of at most `--jobs` (`everyday/drains.py`)
     late_drain        the same with `task_acks_late`, on a second worker of each system
+
+`--parts drain` measures only the last two.
 """
 
 from __future__ import annotations
@@ -38,6 +40,8 @@ JOBS_PER_COMPUTATION: Final = 90
 
 
 def run(bench: Bench) -> Report:
+    if bench.parts not in ((), ("drain",)):
+        raise SystemExit(f"The only part of `pool` is drain, got {', '.join(bench.parts)}.")
     seconds, jobs = bench.seconds or 2 * SECONDS, bench.jobs or JOBS
     peers, versions = installed_peers()
     queues = [
@@ -53,11 +57,12 @@ def run(bench: Bench) -> Report:
         Installation(f"{queue.name}_late", replace(queue, celery_acks_late=True), CONN_MAX_AGE) for queue in queues
     ]
     drains = Drains(bench, [*systems, *late_systems])
+    fully_measured = [] if bench.parts else systems
     runs: list[dict[str, Any]] = []
     with running([*systems, *late_systems]):
         for number in bench.each_run(*(pid for one in (*systems, *late_systems) for pid in one.servers)):
             runs.append({})
-            for one in reversed(systems) if number % 2 else systems:
+            for one in reversed(fully_measured) if number % 2 else fully_measured:
                 figures = one.compute(max(CHILDREN, jobs // JOBS_PER_COMPUTATION))
                 trickle = one.trickle(SLOW, seconds, min(WARM_UP_SECONDS, seconds), number)
                 figures |= {f"{SLOW}_{name}": value for name, value in trickle.items()}
@@ -68,11 +73,11 @@ def run(bench: Bench) -> Report:
         time.sleep(ACKNOWLEDGE_SECONDS)
         for one in (*systems, *late_systems):  # Other workers would share the pages of the one that is weighed.
             one.kill_worker()
-        for figures, (prefix, children), one in product(runs, WEIGHED.items(), systems):
+        for figures, (prefix, children), one in product(runs, WEIGHED.items(), fully_measured):
             weight = one.weigh(children, jobs // 3)
             figures.update({f"{one.name}_{prefix}{name}": rounded(value) for name, value in weight.items()})
         checks = drains.faults()
-    settings = bench.settings(seconds=seconds, jobs=jobs, drains=drains.describe())
+    settings = bench.settings(parts=bench.parts, seconds=seconds, jobs=jobs, drains=drains.describe())
     return Report(
         bench=bench.name,
         settings=settings | {"celery": versions["celery"], "postgres": POSTGRES},

@@ -13,13 +13,13 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Final
 
 from tools.benchmarks.bench import Bench
-from tools.benchmarks.everyday.installation import Installation, Turn, recording_failure
+from tools.benchmarks.everyday.installation import Installation, Turn, recording_failure, running
 from tools.benchmarks.figures import rounded
 
 ROUNDS: Final = 10  # in each run
@@ -100,3 +100,21 @@ class Drains:
 
     def _within_limits(self, backlog: int) -> int:
         return max(SMALLEST_BACKLOG, min(backlog, self._bench.jobs or LARGEST_BACKLOG))
+
+
+def drain_each_part(
+    bench: Bench, parts: Mapping[str, Sequence[Installation]]
+) -> tuple[list[dict[str, float]], dict[str, object], dict[str, int]]:
+    """Install and drain one part after another. Return the figures of each run, each part's settings, and the faults."""
+    runs: list[dict[str, float]] = [{} for _ in range(bench.runs)]
+    settings: dict[str, object] = {}
+    faults: Counter[str] = Counter()
+    for part, installations in parts.items():
+        drains = Drains(replace(bench, name=f"{bench.name} {part}"), installations, bench.seconds)
+        with running(installations):
+            part_runs = drains.measure()
+            faults.update(drains.faults())
+        for figures, part_figures in zip(runs, part_runs, strict=False):  # `--calm` can leave fewer runs, or more.
+            figures |= part_figures
+        settings[part] = drains.describe()
+    return runs, settings, dict(faults)

@@ -27,6 +27,7 @@ import psycopg
 
 from django_pgbus.embedded import EmbeddedPostgres
 from tools.benchmarks import machine
+from tools.benchmarks.counters import Counters
 from tools.benchmarks.everyday import cpu
 from tools.benchmarks.everyday.queues import PROJECT, Queue
 from tools.benchmarks.figures import percentile
@@ -97,6 +98,7 @@ class Installation:
         enter = self._cleanup.enter_context
         folder = enter(tempfile.TemporaryDirectory(prefix="pgbus-bench-", dir=os.environ.get("BENCH_FOLDER")))
         self._log = Path(folder, "log")
+        self.counters = Counters(Path(folder, "run"))
         self._output = enter(self._log.open("ab"))
         postgres = EmbeddedPostgres(f"{folder}-db", keep=False).start(**POSTGRES)
         self._cleanup.callback(postgres.stop, "immediate")
@@ -116,6 +118,8 @@ class Installation:
             "backend": self.queue.backend,
             "kind": self.queue.kind,
             "rules": asdict(self.queue.rules),
+            "empty": self.queue.empty,
+            "addition": self.queue.addition,
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
             "celery_imports": self.queue.celery_imports,
@@ -188,10 +192,7 @@ class Installation:
         new_rows = f"FROM everyday_row WHERE id > {last_row}"  # Counting all rows would take CPU time from the worker.
         missing_rows = self._sent - self._rows()
         flushes_before, flush_seconds_before = self._flushes()
-        pids = self._worker_pids()
-        # The clock starts before the first claim, because one claim can fetch much of a short backlog.
-        began = time.time()
-        _send_signal(pids, signal.SIGCONT)
+        began = self._resume()
         self._wait(lambda: self._value(f"SELECT count(*) {new_rows}") + self._overruns() >= missing_rows)
         flushes, flush_seconds = self._flushes()
         return Turn(
@@ -272,6 +273,13 @@ class Installation:
             return False
         return True
 
+    def _resume(self) -> float:
+        """Resume the worker. Return a time before its first claim, which can fetch much of a short backlog."""
+        pids = self._worker_pids()
+        began = time.time()
+        _send_signal(pids, signal.SIGCONT)
+        return began
+
     def _worker_pids(self) -> set[int]:
         assert self._worker is not None
         return machine.family(self._worker.pid)
@@ -296,6 +304,7 @@ class Installation:
             "PYTHONPATH": os.pathsep.join(str(folder) for folder in (self.queue.package, ROOT) if folder),
             "DJANGO_SETTINGS_MODULE": f"{PROJECT}.settings",
             "BENCH_EVERYDAY": json.dumps(self._settings),
+            "BENCH_RUN": str(self.counters.folder),
         }
         command = [self.queue.python, "-m", *shlex.split(arguments)]
         return subprocess.Popen(command, env=environment, cwd=self._log.parent, stderr=self._output, **streams)

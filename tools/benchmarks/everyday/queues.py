@@ -39,6 +39,8 @@ class Queue:
     backend: dict[str, Any] | None = None
     kind: str = "task"  # one of KINDS, or the name of a library that does not use django.tasks
     rules: Rules = Rules()
+    empty: bool = False  # The job inserts no row, and its argument is its number.
+    addition: str = ""  # a function of `project/additions.py`, which every process calls
     poll_seconds: float = 0  # how long an idle worker sleeps, if a new job does not wake it
     broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     celery_pool: str = "prefork"

@@ -26,24 +26,11 @@ def install() -> str:
     return django.get_version()
 
 
-def package_folder() -> str:
-    """Return the folder from which django_pgbus was imported."""
-    return os.path.dirname(sys.modules["django_pgbus"].__path__[0])
-
-
 def send_many(count: int) -> float:
     """Enqueue no-ops by the thousand and return how many seconds it took."""
     began = time.perf_counter()
     for start in range(0, count, CHUNK):
         enqueue_many(tasks.noop, [((), ARGUMENTS)] * min(CHUNK, count - start))
-    return time.perf_counter() - began
-
-
-def send_numbered(count: int) -> float:
-    """Enqueue tasks that mark their number, in one call, and return how many seconds it took."""
-    began = time.perf_counter()
-    for start in range(0, count, CHUNK):
-        enqueue_many(tasks.mark, [((n,), ARGUMENTS) for n in range(start, min(start + CHUNK, count))])
     return time.perf_counter() - began
 
 

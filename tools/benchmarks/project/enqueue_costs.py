@@ -15,7 +15,7 @@ from django.db import connection
 from django_pgbus import publish
 from django_pgbus.events import subscriptions
 from tools.benchmarks.everyday import cpu
-from tools.benchmarks.project import driver, event_handlers, option_tasks, tasks, timed_tasks
+from tools.benchmarks.project import driver, event_handlers, option_tasks, tasks
 
 assert driver  # has set Django up
 
@@ -24,7 +24,7 @@ CALLS: Final[dict[str, Callable[[int], object]]] = {
     "create": option_tasks.insert_row,
     "plain": option_tasks.plain.enqueue,
     "publish": lambda number: publish("drain.plain", number),
-    "unique": timed_tasks.unique.enqueue,
+    "unique": tasks.unique.enqueue,
     "limited": lambda number: tasks.limited.enqueue(str(number)),
     "limited_full": option_tasks.limit_1.enqueue,
 }

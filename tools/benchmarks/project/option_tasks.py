@@ -8,8 +8,6 @@ from django.db import models
 
 from django_pgbus import limits_concurrency, limits_rate, task
 
-WAIT_SECONDS = 0.01
-
 
 class Row(models.Model):
     number = models.IntegerField()
@@ -63,17 +61,4 @@ def rate(number: int) -> None:
 
 @task(transactional=True)
 def transactional(number: int) -> None:
-    insert_row(number)
-
-
-@task
-def waiting(number: int) -> None:
-    time.sleep(WAIT_SECONDS)
-    insert_row(number)
-
-
-@limits_concurrency(to=24, key=lambda number: "lone_tenant")
-@task
-def lone_tenant(number: int) -> None:
-    time.sleep(WAIT_SECONDS)
     insert_row(number)

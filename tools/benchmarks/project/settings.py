@@ -19,10 +19,7 @@ INSTALLED_APPS = [
     *(["django_tasks"] if django.VERSION < (6,) else []),
     "django_pgbus",
     *(["tools.benchmarks.project.followed"] if "BENCH_STREAMS" in os.environ else []),
-    *(["tools.benchmarks.project.fleet"] if "BENCH_GROUPS" in os.environ else []),
     *(["tools.benchmarks.project.distant"] if "BENCH_DISTANT" in os.environ else []),
-    *(["tools.benchmarks.project.loaded"] if "BENCH_LOAD" in os.environ else []),
-    *(["tools.benchmarks.project.receiving"] if "BENCH_RECEIVER" in os.environ else []),
 ]
 DATABASES = {
     "default": {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from django_pgbus import limits_concurrency, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, task
 from tools.benchmarks import counters
 
 
@@ -13,10 +13,10 @@ def noop(**kwargs: Any) -> None:
     counters.hit()
 
 
+@ensures_uniqueness(key=lambda number: str(number))
 @task
-def mark(number: int, **kwargs: Any) -> None:
+def unique(number: int) -> None:
     counters.hit()
-    counters.mark(number)
 
 
 @limits_concurrency(to=4, key=lambda key, **kwargs: key)

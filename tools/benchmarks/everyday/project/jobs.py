@@ -9,7 +9,7 @@ import django
 from django.conf import settings
 
 from tools.benchmarks.everyday.project.models import Row
-from tools.benchmarks.everyday.project.rows import RULES, insert_row
+from tools.benchmarks.everyday.project.rows import EMPTY, RULES, insert_row, note_start
 
 KIND = settings.EVERYDAY["kind"]
 DUPLICATE_ERRORS: list[type[Exception]] = []  # what `send` raises when it refuses a duplicate
@@ -65,11 +65,14 @@ elif KIND == "celery":
         insert_row(sent)
 
 elif KIND == "event":
-    from django_pgbus import publish, subscribe
+    from django_pgbus import limits_concurrency, publish, subscribe
 
     @subscribe("row.wanted", idempotent=RULES.unique)
     def on_event(event: Any) -> None:
         insert_row(event.payload["sent"])
+
+    if RULES.limit:
+        limits_concurrency(to=RULES.limit, key=RULES.limit_key)(on_event)
 
     def send(sent: float) -> Any:
         return publish("row.wanted", {"sent": sent}, event_id=str(sent) if RULES.unique else None)
@@ -98,6 +101,12 @@ else:
         async def job(sent: float) -> None:
             now = time.time()
             await Row.objects.acreate(waited=now - sent, at=now)
+
+    elif EMPTY:
+
+        @task
+        def job(sent: float) -> None:
+            note_start(sent)
 
     else:
 

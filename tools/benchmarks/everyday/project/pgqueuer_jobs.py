@@ -16,7 +16,7 @@ from pgqueuer.db import AsyncpgDriver, SyncPsycopgDriver
 from pgqueuer.qm import QueueManager
 from pgqueuer.queries import Queries, SyncQueries
 
-from tools.benchmarks.everyday.project.rows import RULES, insert_row
+from tools.benchmarks.everyday.project.rows import EMPTY, RULES, insert_row, note_start
 
 DSN: Final = "postgresql://{USER}@/{NAME}?host={HOST}&port={PORT}".format(**settings.DATABASES["default"])
 THREADS: Final = 10
@@ -56,7 +56,10 @@ def work() -> None:
 
         @manager.entrypoint("insert_row", concurrency_limit=RULES.limit)
         async def job(job: Any) -> None:
-            await asyncio.get_running_loop().run_in_executor(threads, insert_row, float(job.payload))
+            if EMPTY:
+                note_start(float(job.payload))
+            else:
+                await asyncio.get_running_loop().run_in_executor(threads, insert_row, float(job.payload))
 
         await manager.run(batch_size=BATCH)
 

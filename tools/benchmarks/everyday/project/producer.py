@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
 import sys
 import time
@@ -18,6 +19,7 @@ def main() -> None:
     from tools.benchmarks.everyday.project import jobs
 
     send = jobs.send
+    argument = itertools.count().__next__ if jobs.EMPTY else time.time
     # A backlog is one transaction. With a commit for each job, the worker would begin its turn with as many notifications.
     atomic = jobs.pgqueuer_jobs.atomic if jobs.KIND == "pgqueuer" else transaction.atomic
     call_command("migrate", run_syncdb=True, verbosity=0)
@@ -28,14 +30,14 @@ def main() -> None:
         request = json.loads(line)
         for due in request.get("times", ()):
             time.sleep(max(0, due - time.time()))
-            send(time.time())
+            send(argument())
         for sent in request.get("arguments", ()):
             with contextlib.suppress(*jobs.DUPLICATE_ERRORS):
                 send(sent)
         if backlog := request.get("backlog"):
             with atomic():
                 for _ in range(backlog):
-                    send(time.time())
+                    send(argument())
         for _ in range(request.get("computations", 0)):
             jobs.compute.delay(time.time())
         print("done", flush=True)

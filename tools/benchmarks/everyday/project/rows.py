@@ -1,4 +1,4 @@
-"""The work of every system's job: insert one row."""
+"""The work of every system's job: insert one row, or nothing."""
 
 from __future__ import annotations
 
@@ -7,11 +7,19 @@ import time
 
 from django.conf import settings
 
+from tools.benchmarks import counters
 from tools.benchmarks.everyday.project.models import Overrun, Row
 from tools.benchmarks.everyday.queues import Rules
 
 RULES = Rules(**settings.EVERYDAY["rules"])
+EMPTY = settings.EVERYDAY["empty"]
 _slots = threading.Semaphore(RULES.limit)
+
+
+def note_start(number: float) -> None:
+    """Do all that an empty job does."""
+    counters.mark(int(number))
+    counters.hit()
 
 
 def insert_row(sent: float) -> None:

@@ -1,1 +1,0 @@
-"""The app that declares the consumer groups of the `fleet` benchmark."""

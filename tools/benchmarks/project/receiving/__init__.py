@@ -1,1 +1,0 @@
-"""The app that connects the receiver of the `receiver` benchmark."""
