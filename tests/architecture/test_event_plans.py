@@ -194,12 +194,14 @@ PAIRS = "ARRAY[1, 2]::bigint[], ARRAY[1, 1]"
 PINNED = {
     "FIND": f"'30 s', {EVENTS}",
     "TAKE": f"'30 s', {EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
+    "TAKE_NEW": f"'1ms', {PAIRS}, '{{1,2}}', '30 s', {EVENTS}, {TOPICS_OF_EVENTS}",
     "RENEW_LEASES": f"{PAIRS}, '{{1,2}}', '30 s'",
     "COMPLETE": f"{EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
     "RELEASE": PAIRS,
 }
 GIVEN = {
     "lease": "30 s",
+    "lock_timeout": "1ms",
     "events": [uuid.UUID(int=1), uuid.UUID(int=2)],
     "handlers": ["app.a", "app.b"],
     "topics": ["orders.paid", "orders.paid"],
@@ -210,6 +212,7 @@ GIVEN = {
 FOUND_BY = {
     "FIND": {"event_id, handler"},
     "TAKE": {"event_id, handler"},
+    "TAKE_NEW": {"event_id, handler"},
     "RENEW_LEASES": {"message_id", "event_id, handler"},
     "COMPLETE": {"event_id, handler"},
     "RELEASE": {"message_id", "event_id, handler"},
@@ -250,11 +253,19 @@ def test_claims_use_an_index_without_planner_settings(planner):
         assert wrong_ways(found) == [], name
 
 
+@pytest.mark.parametrize("state", STATES)
+def test_one_claim_is_completed_by_index_on_a_worker_connection(planner, state):
+    planner.do(state, fill_claims)
+    arguments = f"'orders.paid', '{uuid.UUID(int=1)}', 'app.a', 1, 1"
+    assert wrong_ways(planner.do(explained_pinned, claims_sql.COMPLETE_HELD.sql, arguments)) == []
+
+
 def test_the_arguments_are_in_the_order_of_their_names():
     """What is explained is what the code sends: PREPARE numbers the names as they come."""
     order = {
         "FIND": "lease events handlers",
         "TAKE": "lease events handlers topics ids deliveries",
+        "TAKE_NEW": "lock_timeout ids deliveries claimed_at lease events handlers topics",
         "RENEW_LEASES": "ids deliveries claimed_at lease",
         "COMPLETE": "events handlers topics ids deliveries",
         "RELEASE": "ids deliveries",
