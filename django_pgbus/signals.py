@@ -34,7 +34,7 @@ import contextlib
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -78,16 +78,16 @@ class Signal(dispatch.Signal):
         return len(self.receivers) > 1
 
 
-def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
+def send_to_each(signal: Any, /, sender: Any, *, skip: Collection[Any] = (), **named: Any) -> Responses:
     """
-    Send any Django signal to all its receivers, and report each one that fails.
+    Send any Django signal to all its receivers but the sync ones in `skip`, and report each one that fails.
 
     Django's send_robust() skips the remaining receivers after a SystemExit, after an error in a receiver without a
     `__qualname__`, and if logging the error fails.
     """
     if not signal.receivers:
         return []
-    sync_receivers, async_receivers = signal._live_receivers(sender)
+    sync_receivers, async_receivers = _receivers_of(signal, sender, skip)
     named |= {"signal": signal, "sender": sender}
     responses = _call_each(sync_receivers, named)
     if async_receivers:
@@ -100,12 +100,19 @@ def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
     return responses
 
 
-async def asend_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
+async def asend_to_each(signal: Any, /, sender: Any, *, skip: Collection[Any] = (), **named: Any) -> Responses:
     """See send_to_each()."""
-    sync_receivers, async_receivers = signal._live_receivers(sender)
+    sync_receivers, async_receivers = _receivers_of(signal, sender, skip)
     named |= {"signal": signal, "sender": sender}
     responses = await sync_to_async(_call_each)(sync_receivers, named) if sync_receivers else []
     return responses + await _await_each(async_receivers, named)
+
+
+def _receivers_of(signal: Any, sender: Any, skip: Collection[Any]) -> tuple[list[Any], list[Any]]:
+    sync_receivers, async_receivers = signal._live_receivers(sender)
+    if skip:
+        sync_receivers = [receiver for receiver in sync_receivers if receiver not in skip]
+    return sync_receivers, async_receivers
 
 
 def write_to_stderr(event: str, error: BaseException) -> None:

@@ -34,16 +34,15 @@ def _if_unpatched(method: Any) -> Any:
 _ORIGINAL_CALL_HANDLERS: Final = _if_unpatched(logging.Logger.callHandlers)
 
 
+def _receiver_of(entry: Any) -> Any:
+    receiver = entry[1]  # An entry is a tuple that starts with a lookup key and the receiver.
+    return receiver() if isinstance(receiver, weakref.ReferenceType) else receiver
+
+
 def _django_receivers(signal: Signal) -> list[Any]:
     """Return the entries of `signal.receivers` that Django added. Their layout varies between Django versions."""
-    entries = []
-    for entry in signal.receivers:
-        receiver = entry[1]  # An entry is a tuple that starts with a lookup key and the receiver.
-        if isinstance(receiver, weakref.ReferenceType):
-            receiver = receiver()
-        if getattr(receiver, "__module__", None) == task_signals.__name__:
-            entries.append(entry)
-    return entries
+    module = task_signals.__name__
+    return [entry for entry in signal.receivers if getattr(_receiver_of(entry), "__module__", None) == module]
 
 
 _django_entries: Final = {signal: _django_receivers(signal) for signal in (task_enqueued, task_started, task_finished)}
@@ -57,6 +56,13 @@ def only_django_listens(signal: Signal) -> bool:
 def has_effect(signal: Signal, level: int) -> bool:
     """Return whether the signal has another receiver, or Django's log line for it (at `level`) would be written."""
     return signal.receivers != _django_entries[signal] or (_log.isEnabledFor(level) and _is_written(level))
+
+
+def receivers_without_effect(signal: Signal, level: int) -> list[Any]:
+    """Return Django's own receivers if their log line (at `level`) would be dropped. Building that line is costly."""
+    if _log.isEnabledFor(level) and _is_written(level):
+        return []
+    return [_receiver_of(entry) for entry in _django_entries[signal]]
 
 
 def _is_written(level: int) -> bool:

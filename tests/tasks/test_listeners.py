@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import logging
 from typing import Any
+from unittest import mock
 
 import pytest
 from _pytest.logging import LogCaptureHandler
@@ -185,6 +186,19 @@ def test_a_line_that_djangos_default_logging_drops_is_not_written(as_by_default,
     settings.DEBUG = debug
     assert has_effect(task_finished, logging.INFO) is debug
     assert has_effect(task_finished, logging.ERROR)  # mailed to the admins
+
+
+@pytest.mark.parametrize(("debug", "lines"), [(True, 2), (False, 0)])
+def test_a_receiver_does_not_make_django_build_lines_that_it_drops(as_by_default, settings, listen, debug, lines):
+    double.enqueue(2)
+    as_by_default()
+    settings.DEBUG = debug
+    listen(task_started)
+    listen(task_finished)
+    logger = task_signals.logger
+    with mock.patch.object(logger, "makeRecord", wraps=logger.makeRecord) as make_record:
+        assert isinstance(run(), Success)
+    assert make_record.call_count == lines
 
 
 def test_any_handler_that_might_read_a_line_counts_as_a_listener(as_by_default, settings, monkeypatch):
