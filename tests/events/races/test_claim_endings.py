@@ -7,6 +7,7 @@ import uuid
 import pytest
 
 from django_pgbus.events import processed_events as verbs
+from django_pgbus.events.sql import TOPIC_SEPARATOR
 from django_pgbus.execution import killed
 from django_pgbus.models import ProcessedEvent
 from django_pgbus.tasks import lifecycle
@@ -67,6 +68,33 @@ def test_a_second_completion_of_an_event_rolls_back():
     assert complete(holder) == set()
     assert held_by(event) == (duplicate.id, duplicate.delivery, True)
     comes_to_one_run(event)
+
+
+@fails_if(without("COMPLETE_HELD", "AND claim.message_id = %(id)s::bigint"))
+def test_a_single_completion_that_lost_its_claim_rolls_back():
+    event, holder, duplicate, _ = run_beside_another()
+    assert complete(holder) == set()
+    assert is_held(event, duplicate)
+    comes_to_one_run(event, [duplicate])
+
+
+@fails_if(without("COMPLETE_HELD", "AND claim.delivery = %(delivery)s::int"))
+def test_a_run_does_not_complete_the_claim_of_a_later_run():
+    event = uuid.uuid4()
+    holder = picked_up(event)
+    ProcessedEvent.objects.update(delivery=holder.delivery + 1)
+    assert complete(holder) == set()
+    assert held_by(event) == (holder.id, holder.delivery + 1, False)
+
+
+@fails_if(without("COMPLETE_HELD", ("WHERE of_topic.event_id", "WHERE false AND of_topic.event_id")))
+def test_a_claim_under_the_name_with_the_topic_comes_first():
+    """Both claims can be taken if a completed claim for another topic is deleted at that moment."""
+    event, holder, duplicate = holder_and_duplicate()
+    name = f"{claim_of(event).handler}{TOPIC_SEPARATOR}{holder.topic}"
+    ProcessedEvent.objects.create(event_id=event, handler=name, message_id=duplicate.id, delivery=duplicate.delivery)
+    assert complete(holder) == set()
+    assert complete(duplicate) == {duplicate.id}
 
 
 def test_of_two_completions_at_the_same_time_one_counts():
