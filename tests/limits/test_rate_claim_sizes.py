@@ -27,6 +27,11 @@ def per_second(key): ...
 def per_minute(key): ...
 
 
+@limits_rate(to=300, per=1, key=lambda key: key)
+@task
+def evenly(key): ...
+
+
 @task(queue_name="other")
 def bystander(): ...
 
@@ -74,4 +79,10 @@ def test_many_keys_give_only_the_tokens_that_can_be_spent_in_time(prefetching):
 @pytest.mark.parametrize(("function", "keys"), [(per_second, 1), (per_minute, JOBS)], ids=["one-key", "lasting-tokens"])
 def test_other_backlogs_are_claimed_in_bulk(prefetching, function, keys):
     enqueue_many(function, [([f"k{n % keys}"], {}) for n in range(JOBS)])
+    assert claim(prefetching) == JOBS
+
+
+def test_a_few_keys_that_the_threads_keep_up_with_give_all_their_tokens(prefetching, monkeypatch):
+    monkeypatch.setattr(tokens, "BATCH_SECONDS", 1.0)  # One claim can reach the whole backlog.
+    enqueue_many(evenly, [([f"k{n % 3}"], {}) for n in range(JOBS)])
     assert claim(prefetching) == JOBS

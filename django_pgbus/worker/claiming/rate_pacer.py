@@ -161,8 +161,13 @@ class RatePacer:
         starts_per_second = min(group.buffer_size() / BUFFER_SECONDS, MAX_STARTS_PER_SECOND)
         jobs_in_time = max(1, group.free_threads()) + starts_per_second * lifetime
 
-        end_of_claim = time.monotonic() + clock.lead
-        jobs_ahead = self.paced.count_held(group, due_by=end_of_claim) + group.threads.buffered_overtaking
+        due_by_end_of_claim = self.paced.count_held(group, due_by=time.monotonic() + clock.lead)
+        overdue = group.threads.buffered_overtaking
+        threads_keep_up = overdue + sum(head.tokens_per_lifetime for head in heads) <= jobs_in_time
+        if threads_keep_up:
+            return limit
+
+        jobs_ahead = overdue + due_by_end_of_claim
         room = jobs_in_time - jobs_ahead
         return int(min(limit, room)) if room >= jobs_ahead else 0  # To save statements, wait for a larger batch.
 
