@@ -32,6 +32,7 @@ MAX_DEPTH: Final = 100
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
 _COUNTED_AS_EMPTY: Final = frozenset({type(None), bool, float})
+_SCALARS: Final = _COUNTED_AS_EMPTY | {str, int}
 _LEAST_TYPE_ENTRY: Final = len('[["args"],"date"]')  # what `walk.types` adds for a typed value
 
 _MAX_KEY_LENGTH_IN_ERROR: Final = 60
@@ -90,6 +91,8 @@ def least_size(value: Any, stop_above: int, names: set[Any] | None = None, depth
     """
     kind = type(value)
     if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
+        if kind in _SCALARS:
+            return _least_text_size(value)
         if isinstance(value, TYPED_CLASSES):  # A UUID or date also stores its path, with one step for each container.
             return _least_text_size(value) + _LEAST_TYPE_ENTRY + len(",0") * depth
         if isinstance(value, (str, *_BYTES)) or not isinstance(value, (Mapping, Sequence)):
