@@ -61,7 +61,7 @@ def loaded_task(module: str, path: str) -> AnyTask | None:
 def imported(path: str, kind: str) -> Any:
     """Return the object at a dotted path, or raise an ImportError such as "The handler shop.ship cannot be imported"."""
     names = path.split(".")
-    if len(names) < 2 or not all(name.isidentifier() for name in names):
+    if len(names) < 2 or not all(map(str.isidentifier, names)):
         raise ImportError(f"{short_repr(path)} is not the path of a {kind}.")
     # Try the longest module name first. "shop.tasks.Orders.charge" is `Orders.charge` in the module "shop.tasks".
     for module_length in range(len(names) - 1, 0, -1):

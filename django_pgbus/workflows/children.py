@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from django_pgbus.exceptions import WorkflowError
 from django_pgbus.jobs.constraints import Constraints, parse_or_empty
+from django_pgbus.postgres.values import numbers
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import ORDERED
 from django_pgbus.workflows import children_sql, mailbox
@@ -166,4 +167,5 @@ def _ancestors(job: int) -> Iterator[int]:
 
 
 def _parents(ids: Iterable[int]) -> list[Parent]:
-    return [Parent(row.child, row.batch_id, row.parent, row.state) for row in children_sql.PARENTS.rows(ids=list(ids))]
+    rows = children_sql.PARENTS.rows(ids=numbers(ids))
+    return [Parent(row.child, row.batch_id, row.parent, row.state) for row in rows]

@@ -89,8 +89,10 @@ def log_changes(request: HttpRequest, jobs: Sequence[ListedJob], text: str, *, e
         model = MODELS[place]
         jobs_of_table = [job for job in reversed(jobs) if job.place == place]
         if each_job:
-            # Django logs model instances, of which it needs only the id and the name.
-            rows = [model(id=job.id, task=formatting.printable(job.task)) for job in jobs_of_table]
+            # Django logs model instances, of which it needs only the id and the name. Deferring the rest is faster.
+            rows = [
+                model.from_db(None, ("id", "task"), (job.id, formatting.printable(job.task))) for job in jobs_of_table
+            ]
             LogEntry.objects.log_actions(user, rows, CHANGE, text)
         else:
             _log_together(user, model, [job.id for job in jobs_of_table], text)
