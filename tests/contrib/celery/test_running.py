@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 
 import pytest
 from celery import chord, group, signals
@@ -13,6 +14,7 @@ from django.db import OperationalError, transaction
 from kombu.exceptions import ContentDisallowed
 
 from django_pgbus import cancel, current_job
+from django_pgbus.contrib.celery import logs
 from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, operations
 from django_pgbus.middleware import Middleware
@@ -216,7 +218,9 @@ def test_a_result_is_stored_although_the_connection_dropped_during_the_task():
 
 
 @pytest.mark.filterwarnings("ignore:Exception raised outside body")
-def test_a_failure_that_the_tracer_could_not_store_is_reported_later(seen, monkeypatch):
+def test_a_failure_that_the_tracer_could_not_store_is_reported_later(seen, monkeypatch, caplog):
+    caplog.set_level("INFO", "celery.worker.request")
+    monkeypatch.setattr(logging.getLogger("celery.worker.request"), "filters", [logs._mask_record])
     result = add.apply_async((1, None), link_error=tasks.errback.s())
 
     def down(*args, **kwargs):
@@ -228,6 +232,8 @@ def test_a_failure_that_the_tracer_could_not_store_is_reported_later(seen, monke
     monkeypatch.setattr(app.backend, "store_result", down)
     run_all()
     assert (result.state, seen) == ("FAILURE", ["WorkerLostError"])
+    (line,) = [record.getMessage() for record in caplog.records if record.name == "celery.worker.request"]
+    assert str(result.result) in line
 
 
 def test_a_report_survives_a_purge():
