@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+from django_pgbus.limits.concurrency_stats import with_capped_shares
 from django_pgbus.observability import sql
 from django_pgbus.plugins.families import Metric, Readings, Section
 from django_pgbus.postgres.shared_reads import read_once
@@ -71,11 +72,12 @@ def _count_startable_parked_jobs() -> Count:
     total = Count(0)
     # There is one row for each kind of wait. The one key beyond `MAX_KEYS` shows whether there are more.
     for row in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
+        number = row.number - len(with_capped_shares(row.with_shares or ()))
         if row.keys > MAX_KEYS:
             # A key that was not read may have a job that can start, so keep one worker.
-            total += Count(max(1, row.number), more=True)
+            total += Count(max(1, number), more=True)
         else:
-            total += Count(row.number)
+            total += Count(number)
     return total
 
 

@@ -2,7 +2,8 @@
 Describe the jobs that hold concurrency slots and uniqueness keys, and tell whether a key is stuck.
 
 Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
-A key is stuck if due jobs are parked for it, and no job has taken it for a long time.
+A key is stuck if due jobs are parked for it, and no job has taken it for a long time. It is not if it has a free slot
+that only the cap of their shares keeps from them.
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import KeyStats, Lease, SlotHolder, SlotStats
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import formatting, health, job_status, notes
-from django_pgbus.reporting.holders_sql import STUCK_KEYS
+from django_pgbus.reporting import formatting, job_status, notes
+from django_pgbus.reporting.health.locks import stuck_rows
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.uniqueness.stats import LockStats
@@ -54,8 +55,7 @@ class StuckLookup:
 
     @cached_property
     def _seconds_by_key(self) -> dict[tuple[str, str], float]:
-        rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
-        return {(row.waits_for, row.key): row.seconds for row in rows}
+        return {(row.waits_for, row.key): row.seconds for row in stuck_rows()}
 
     @cached_property
     def _long_ids(self) -> set[int]:

@@ -6,7 +6,9 @@ its `due_at` is NULL, and `due_at, priority DESC, id` is the order in which a ke
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that each row is looked up by its key.
 """
 
+from django_pgbus.limits.concurrency_stats_sql import next_has_share
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import override
 
 # Returns one row for each of `keys` that is held, and each kind of key.
 # A concurrency key's `holders` are counted up to `limit`, and `ordered` says whether one of them is an ordered job.
@@ -107,12 +109,18 @@ _STUCK = """
     LIMIT %(limit)s::int
 """
 
+_HAS_FREE_SLOT = f"""
+    (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = stuck.key)
+    < coalesce({override("semaphore", "stuck.key")}, (SELECT capacity FROM pgbus_semaphores WHERE key = stuck.key))
+"""
+
 # Returns up to `limit` stuck keys, the longest first, with their masked names. A key that passes from job to job is not
-# stuck, however long its backlog.
+# stuck, however long its backlog. One that `may_be_capped` has shares and a free slot, so the caller must check their cap.
 STUCK_KEYS = Statement(
     sql=f"""
     WITH held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
     SELECT waits_for, key, seconds, holder, waiter,
+           CASE WHEN waits_for = 'semaphore' AND {next_has_share("stuck.key")} THEN {_HAS_FREE_SLOT} END AS may_be_capped,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
     FROM stuck

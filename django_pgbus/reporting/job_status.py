@@ -26,7 +26,7 @@ from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.limits.stats import StoppedKey, all_stopped_keys
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
-from django_pgbus.reporting import awaited_code, duplicates
+from django_pgbus.reporting import awaited_code, duplicates, shares
 from django_pgbus.worker import stats
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats
@@ -74,6 +74,7 @@ class SystemSnapshot:
     awaited_step_kinds: Mapping[int, str] = field(default_factory=dict)
     stopped_keys: Sequence[StoppedKey] = ()
     force_cancelled_ids: Collection[int] = ()
+    caps_reached: Mapping[int, int] = field(default_factory=dict)  # `each`, for the jobs whose share holds that many
 
     @property
     def time(self) -> datetime:
@@ -86,7 +87,7 @@ class SystemSnapshot:
         return any(worker.takes_jobs for worker in self.workers)
 
     def with_details_of(self, jobs: Sequence[Any]) -> SystemSnapshot:
-        """Return a copy that knows the suspended workflows, stopped keys and forced cancellations of these jobs."""
+        """Return a copy that knows the suspended workflows, stopped keys, forced cancellations and caps of these jobs."""
         workflow_ids = [job.id for job in jobs if _may_be_suspended(job)]
         keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
         max_stops = len(keys) * len(kinds())  # Each kind of limit can stop a key of the same name.
@@ -96,6 +97,7 @@ class SystemSnapshot:
             awaited_step_kinds=step_stats.waiting_kinds(workflow_ids) if workflow_ids else {},
             stopped_keys=all_stopped_keys(keys, max_stops) if keys else (),
             force_cancelled_ids=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
+            caps_reached=shares.caps_reached(jobs),
         )
 
     def halts_its_key(self, job: Any) -> bool:
@@ -208,6 +210,13 @@ PARKED_UNTIL_DUE: Final = _(
 )
 PARKED_AFTER_RELEASE: Final = _(
     "An operator has released the job's slot. The job runs again after the jobs that were parked before it."
+)
+PARKED_AT_CAP: Final = _(
+    "The job's share holds all the slots that it may (%(cap)s). The job waits for one of them, even if the key has a "
+    "free slot."
+)
+PARKED_FOR_TURN: Final = _(
+    "The shares of this job's key take turns. Within a priority, a free slot goes to the share that holds the fewest."
 )
 
 TASK_NOT_FOUND: Final = _(
@@ -415,7 +424,12 @@ def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     if need := awaited_code.need_of(job.waits_for, job.key):
         reason = awaited_code.explain_job(need, job.enqueued_at)
         return DisplayStatus(kind=StatusKind.WAITING, state=awaited_code.STATE, reason=reason)
+    if each := snapshot.caps_reached.get(job.id):
+        reason = PARKED_AT_CAP % {"cap": shares.describe_cap(each)}
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("share at its cap"), reason=reason)
     texts = texts_for(job.waits_for)
+    if shares.awaits_turn(job):
+        return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=PARKED_FOR_TURN)
     return DisplayStatus(
         kind=StatusKind.WAITING, state=texts.state, reason=PARKED_AFTER_RELEASE if is_released else texts.reason
     )

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from django.apps import apps
 
+from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.payload import decode_leniently
@@ -44,7 +45,7 @@ class _Job(NamedTuple):
 
 def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
     """
-    Mask sensitive arguments in the uniqueness and concurrency key names of jobs.
+    Mask sensitive arguments in the names of jobs' keys and shares.
 
     Each job is given as (id, task path, constraints), where `constraints` is the JSON column that stores its keys.
 
@@ -121,7 +122,9 @@ def _secrets(code: Code, payload: str) -> list[Any] | None:
 
 
 def _masked_rule(rule: Any, secrets: list[Any] | None) -> Any:
-    """Return a rule with the secrets masked in its name. If they are unknown (None), the whole name is masked."""
+    """Return a rule with the secrets masked in its names. If they are unknown (None), each whole name is masked."""
+    if isinstance(rule, BoundLimit) and rule.share:
+        rule = replace(rule, share_name=MASK if secrets is None else masked_key(rule.share_name, secrets))
     name = rule.name or rule.key
     masked_name = MASK if secrets is None else masked_key(name, secrets)
     return rule if masked_name == name else replace(rule, name=masked_name)

@@ -12,13 +12,14 @@ from typing import Any, Final
 from django_pgbus.insights.stats import empty_if_unreadable, usual_seconds
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import concurrency_stats
-from django_pgbus.limits.concurrency_stats import MAX_HOLDERS, RetryingKey
+from django_pgbus.limits.concurrency_stats import MAX_HOLDERS, KeyStats, RetryingKey
 from django_pgbus.limits.newest import stats as newest_stats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import notes_sql
+from django_pgbus.reporting import notes_sql, shares
 from django_pgbus.reporting.formatting import age, in_two_units, printable, timestamp
 from django_pgbus.reporting.health.wording import CODE_ERRORS
+from django_pgbus.reporting.keys import masked_concurrency_keys
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.uniqueness.policy import BoundKey
 
@@ -127,9 +128,32 @@ class KeyHeldByRetries:
     has_tasks: bool  # False if only event handlers have failed with `error`
 
 
-def retry_notes() -> list[str]:
+def concurrency_notes() -> list[str]:
+    """Return notes on the concurrency keys whose parked jobs wait for retries, or take turns by share."""
+    keys = concurrency_stats.notable_keys(MAX_EXAMINED_KEYS)
+    return _retry_notes(keys.held_by_retries) + _share_notes(keys.with_shares)
+
+
+def _share_notes(keys: Sequence[str]) -> list[str]:
+    if not keys:
+        return []
+    notes = [_note_on_shares(key) for key in masked_concurrency_keys(keys[:MAX_NOTED_KEYS])]
+    if len(keys) > MAX_NOTED_KEYS:
+        notes.append(f"In total, at least {len(keys):,} keys with shares have parked jobs. `pgbus locks` lists them.")
+    return notes
+
+
+def _note_on_shares(key: KeyStats) -> str:
+    cap = f", at most {key.each:,} each" if key.each else ""
+    note = f"Jobs are parked for the concurrency key {key.label!r}, whose shares take turns{cap}."
+    if holders := shares.list_shares(key.holders):
+        note += f" They hold {key.slots} of {key.limit} slots: {holders}."
+    return note
+
+
+def _retry_notes(keys: Sequence[RetryingKey]) -> list[str]:
     """Return advice for the keys whose parked jobs wait only for retries. Many keys with a like cause share one note."""
-    held_keys = _keys_held_by_retries()
+    held_keys = _keys_held_by_retries(keys)
     by_broken_code = [held for held in held_keys if held.error in CODE_ERRORS]
     by_other_errors = [held for held in held_keys if held.error not in CODE_ERRORS]
 
@@ -142,8 +166,8 @@ def retry_notes() -> list[str]:
     return notes
 
 
-def _keys_held_by_retries() -> list[KeyHeldByRetries]:
-    keys = {key.key: key for key in concurrency_stats.held_by_retries(MAX_EXAMINED_KEYS)}
+def _keys_held_by_retries(retrying_keys: Sequence[RetryingKey]) -> list[KeyHeldByRetries]:
+    keys = {key.key: key for key in retrying_keys}
     if not keys:
         return []
 
@@ -206,4 +230,5 @@ def _advice(error: str, pause: str, held_keys: Sequence[KeyHeldByRetries]) -> li
         sentences.append(
             'If only a few jobs fail, declare the limit with on_retry="release", so that the healthy ones run meanwhile.'
         )
+        sentences.append("If they belong to one customer, declare share_by instead, so that customers take turns.")
     return sentences

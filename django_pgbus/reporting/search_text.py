@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 from uuid import UUID
 
+from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.formats.document import external_id_in
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
@@ -37,6 +38,7 @@ from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
 MAX_PRESELECTED_WORDS: Final = 4
+SHARE: Final = "share"  # "share=42" finds a job by its share, as if that were an argument.
 TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
 
 # A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
@@ -169,11 +171,16 @@ def _event_id_and_headers(stored_payload: str, payload: MaskedPayload) -> Iterat
         yield UUID(part) if isinstance(part, str) and _UUID.fullmatch(part) else part
 
 
-def _masked_keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[str]:
-    """Yield the keys of the job's limits, the key that it is parked for, and the keys of the messages that it receives."""
+def _masked_keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[Part]:
+    """Yield the keys of the job's limits, its share, the key that it is parked for, and the keys of its messages."""
     job_constraints = constraints.parse_or_empty(job.constraints)
     names = {rule.label for rule in job_constraints.rules} | {job_constraints.name_of(job.key)}
     yield from (masked_key(name, secrets) for name in names if name)
+
+    limit = job_constraints.get(BoundLimit)
+    if limit and limit.share and (share := masked_key(limit.share_name, secrets)) != MASK:
+        yield share
+        yield SHARE, share  # Unlike "42", "share=42" does not find the share 420.
 
     if job.message_keys:
         # A workflow may have built a message key from the value of a sensitive step.
@@ -323,7 +330,10 @@ def _sql_patterns_of_pair(name: str, value: Any) -> list[str]:
     item_start = '[[,] ?"?'  # "[" or ",", and perhaps a space and a quotation mark
     # The pattern for a long value covers only its beginning, so it cannot require the item to end there.
     item_end = '"?[],]' if len(text) <= MAX_PRESELECTED_CHARACTERS else ""
-    return [by_name, item_start + _sql_pattern(text) + item_end]
+    patterns = [by_name, item_start + _sql_pattern(text) + item_end]
+    if name.casefold() == SHARE:
+        patterns.append(_sql_pattern(f"share_name={text}"))  # the field of the job's constraints
+    return patterns
 
 
 def _sql_pattern(text: str) -> str:

@@ -63,7 +63,7 @@ def test_a_hung_key_is_marked_and_the_busiest_stays_first(admin_client):
 
     seconds = pytest.approx(HUNG.total_seconds(), abs=600)
     busy, hung = document("locks")["concurrency"]
-    assert hung["holders"] == [{"job": holder, "task": one.module_path, "running_seconds": seconds}]
+    assert hung["holders"] == [{"job": holder, "task": one.module_path, "running_seconds": seconds, "share": None}]
     assert (busy["stuck_seconds"], hung["stuck_seconds"]) == (None, seconds)
     (line,) = [line for line in pgbus("locks").out.splitlines() if "stuck" in line]
     assert line.startswith("hung")

@@ -30,6 +30,7 @@ from django_pgbus.limits import concurrency_stats
 from django_pgbus.queues import requirements
 from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import shares
 from django_pgbus.reporting.awaited_code import need_of
 from django_pgbus.reporting.holders import StuckLookup, describe_holders, longest_first, stuck_for
 from django_pgbus.reporting.holders_sql import HELD_KEYS
@@ -115,6 +116,8 @@ class ParkedList:
     def _parked_cells(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
         """Return the cells that a parked job adds to its row in the job list, or changes."""
         cells: dict[str, Any] = {**self._key_cell(job), "holder": None, "stuck": ""}
+        if limit := shares.limit_with_share(job.constraints):
+            cells["share"] = formatting.printable(limit.share_name)
         # Drop only the standard text that leads up to the key. A more specific reason stays.
         if row["why"] == texts_for(job.waits_for).before_key:
             cells["why"] = ""  # A text such as "Waiting for the uniqueness key" would only repeat the state.

@@ -27,7 +27,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.notes import long_job_notes, retry_notes, workflow_wait_notes
+from django_pgbus.reporting.notes import concurrency_notes, long_job_notes, workflow_wait_notes
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.streams import is_followed, status_of
 from django_pgbus.streams import stats as stream_stats
@@ -105,7 +105,7 @@ def _read_status(ignore_dead_older_than: timedelta | None) -> Document:
     if totals and totals.running:
         notes += long_job_notes()
     if report.parked:
-        notes += retry_notes()
+        notes += concurrency_notes()
         notes += workflow_wait_notes()
     notes += report.notes
 

@@ -6,10 +6,11 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
+from django_pgbus.limits.concurrency_stats import with_capped_shares
 from django_pgbus.limits.stats import StoppedKey, halting_tasks, stopped_keys
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import forcing, formatting
@@ -45,9 +46,16 @@ class HaltedKeys:
     tasks: Mapping[str, datetime] | None = None  # from `halting_tasks()`; only read if some keys are not listed
 
 
+def stuck_rows() -> list[Any]:
+    """Return the rows of `STUCK_KEYS`, except the keys with a free slot whose waiting shares are all at their cap."""
+    rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_SCANNED_LOCKS)
+    capped = with_capped_shares([row.key for row in rows if row.may_be_capped])
+    return [row for row in rows if not (row.may_be_capped and row.key in capped)]
+
+
 def stuck_keys() -> list[StuckKey]:
     """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
-    all_rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_SCANNED_LOCKS)
+    all_rows = stuck_rows()
     rows = all_rows[:MAX_STUCK_KEYS]
 
     # A key's name may contain a secret, which only the arguments of its jobs reveal. A uniqueness key has no `holder`.
