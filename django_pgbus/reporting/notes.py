@@ -146,7 +146,7 @@ def _share_notes(keys: Sequence[str]) -> list[str]:
 def _note_on_shares(key: KeyStats) -> str:
     cap = f", at most {key.each:,} each" if key.each else ""
     note = f"Jobs are parked for the concurrency key {key.label!r}, whose shares take turns{cap}."
-    if holders := shares.list_shares(key.holders):
+    if holders := shares.list_shares(key):
         note += f" They hold {key.slots} of {key.limit} slots: {holders}."
     return note
 

@@ -53,12 +53,12 @@ def with_shares(keys: Sequence[KeyStats]) -> list[KeyStats]:
 
 def named_holders(holders: Sequence[SlotHolder]) -> Sequence[SlotHolder]:
     """Fill in the masked `share` of these holders."""
-    return _JobsWithShares([holder.message for holder in holders if holder.has_share]).named(holders)
+    return _JobsWithShares([holder.message for holder in holders if holder.share_hash]).named(holders)
 
 
 def _jobs_that_may_have_shares(key: KeyStats) -> list[int]:
     parked = [key.highest] if key.highest and key.highest_has_share else []
-    return parked + [holder.message for holder in key.holders if holder.has_share]
+    return parked + [holder.message for holder in key.holders if holder.share_hash]
 
 
 class _JobsWithShares:
@@ -113,11 +113,14 @@ def describe_share(masked_name: str, each: int | None = None) -> str:
     return f"{share}, {describe_cap(each)}" if each else share
 
 
-def list_shares(holders: Iterable[SlotHolder]) -> str:
-    """Return the shares of named holders with their numbers of slots, as in "acme (2), globex (1)"."""
-    slots = Counter(holder.share for holder in holders if holder.share)
+def list_shares(key: KeyStats) -> str:
+    """Return the shares that hold a key's slots, as in "acme (2), globex (1)". Slots are counted if all were read."""
+    slots = Counter((holder.share, holder.share_hash) for holder in key.holders if holder.share)
+    is_complete = len(key.holders) >= key.slots.number
     listed = [
-        f"{formatting.shortened(name, MAX_NAME_CHARACTERS)} ({number})"
-        for name, number in slots.most_common(MAX_LISTED_SHARES)
+        formatting.shortened(name, MAX_NAME_CHARACTERS) + (f" ({number})" if is_complete else "")
+        for (name, _hash), number in slots.most_common(MAX_LISTED_SHARES)
     ]
-    return ", ".join([*listed, "…"] if len(slots) > MAX_LISTED_SHARES else listed)
+    if listed and (len(slots) > MAX_LISTED_SHARES or not is_complete):
+        listed.append("…")
+    return ", ".join(listed)

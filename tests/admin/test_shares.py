@@ -134,6 +134,12 @@ def test_a_share_that_became_secret_later_is_neither_shown_nor_found(admin_clien
         assert found(admin_client, "blockedexecution", q=guess) == []
 
 
+def test_shares_with_the_same_masked_name_are_counted_apart():
+    enqueue_for(TOKEN, TOKEN, "an0ther-t0ken", task=log_in)
+    (key,) = concurrency_keys()
+    assert shares.list_shares(key) == f"c-{MASK} (2), c-{MASK} (1)"
+
+
 def test_the_name_of_a_share_is_escaped(admin_client):
     holder, _, waiter = enqueue_for(*["<b>\x1b"] * 3)
     for text in (

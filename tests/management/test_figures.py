@@ -161,6 +161,7 @@ def test_the_advice_fits_the_error(keys, failing, error, blames_service, names_r
     (note,) = noted()
     assert error in note
     assert ("service" in note, 'on_retry="release"' in note) == (blames_service, names_release)
+    assert ("share_by" in note) == names_release
 
 
 @COMMITTED
