@@ -115,9 +115,9 @@ def _values_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any], se
     secrets = [value for value, masked_value in zip(args, masked_args, strict=True) if masked_value is MASK]
     secrets += [value for name, value in kwargs.items() if masked_kwargs[name] is MASK]
 
-    # A key function may have its own default for a sensitive parameter.
-    key_functions = [rule.key for rule in getattr(task, "rules", ()) if callable(rule.key)]
-    for func in (task.func, *key_functions):
+    # A rule's function, such as a key function, may have its own default for a sensitive parameter.
+    rule_functions = [function for rule in getattr(task, "rules", ()) for function in rule.functions.values()]
+    for func in (task.func, *rule_functions):
         secrets += [default for name, default in _defaults_of(func) if name in sensitive]
     return secrets
 
