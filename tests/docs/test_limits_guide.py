@@ -39,7 +39,9 @@ def paste(monkeypatch):
         module = ModuleType(f"{APP}.{need}")
         module.__package__ = APP
         monkeypatch.setitem(sys.modules, APP, ModuleType(APP))
-        monkeypatch.setitem(sys.modules, f"{APP}.clients", mock.Mock(spec=["gateway", "crm", "search"]))
+        monkeypatch.setitem(
+            sys.modules, f"{APP}.clients", mock.Mock(spec=["gateway", "crm", "search", "vendor", "retry_after"])
+        )
         monkeypatch.setitem(sys.modules, f"{APP}.models", SimpleNamespace(**created))
         monkeypatch.setitem(sys.modules, module.__name__, module)
         (block,) = (block for block in blocks_of(PAGE) if block.mark == f"need: {need}")
@@ -54,7 +56,7 @@ def paste(monkeypatch):
 
 
 @contextmanager
-def hanging(client_method):
+def hanging(client_method, answer=None):
     """Run a worker with spare threads, in which calls of the method hang until the block ends. Then run all other jobs."""
     calls = []
     released = threading.Event()
@@ -62,6 +64,7 @@ def hanging(client_method):
     def hang(*args, **kwargs):
         calls.append(args)
         assert released.wait(TIMEOUT_SECONDS)
+        return answer
 
     client_method.side_effect = hang
     with a_worker(threads=6):
@@ -119,15 +122,15 @@ def test_the_gateway_gets_four_calls_at_once(paste):
     assert sorted(calls) == [(order,) for order in range(6)]
 
 
-def test_one_sellers_backlog_leaves_two_slots_to_the_others(paste):
-    shop = paste("seller")
-    payouts = [(seller, number) for number, seller in enumerate([1, 1, 1, 1, 1, 2, 3, 4])]
-    for payout in payouts:
-        shop.pay_seller.enqueue(*payout)
-    with hanging(shop.gateway.pay) as calls:
+def test_one_customers_backlog_leaves_a_slot_to_the_others(paste):
+    shop = paste("shares")
+    invoices = [(customer, number) for number, customer in enumerate([1, 1, 1, 1, 1, 2, 3, 4])]
+    for invoice in invoices:
+        shop.send_invoice.enqueue(*invoice)
+    with hanging(shop.vendor.send, mock.Mock(status_code=200)) as calls:
         until(lambda: len(calls) >= 3 and BlockedExecution.objects.count() == 5)
-        assert sorted(seller for seller, _ in calls) == [1, 2, 3]
-    assert sorted(calls) == payouts
+        assert sorted(customer for customer, _ in calls) == [1, 1, 2]
+    assert sorted(calls) == invoices
 
 
 def test_twelve_saves_during_a_run_cause_one_more_that_sees_the_last(paste):

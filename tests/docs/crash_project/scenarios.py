@@ -209,7 +209,7 @@ class Limits(Recipe):
         numbers = range(wave * 12, wave * 12 + 12)
         enqueue_each(limits.sync_order, [(number // 4 % 3, number) for number in numbers])
         enqueue_each(limits.check_payment, [(number,) for number in numbers])
-        enqueue_each(limits.pay_seller, [(number // 2 % 6, number) for number in numbers])
+        enqueue_each(limits.send_invoice, [(number // 4 % 3, number) for number in numbers])
         enqueue_each(order_and_rates.render, [(7, number) for number in numbers])
         enqueue_each(order_and_rates.push_change, [(number % 2, number) for number in numbers])
 
@@ -221,10 +221,10 @@ class Limits(Recipe):
         assert 1 < most_at_once(limits.check_payment.module_path) <= 4
         assert len(succeeded(limits.check_payment.module_path)) == 36
 
-    def test_one_for_each_seller_and_three_in_total(self):
-        assert most_at_once(limits.pay_seller.module_path, first) == 1
-        assert 1 < most_at_once(limits.pay_seller.module_path) <= 3
-        assert len({call["key"] for call in records("pay")}) == 36
+    def test_three_in_total_and_two_for_each_customer(self):
+        assert most_at_once(limits.send_invoice.module_path, first) <= 2
+        assert 1 < most_at_once(limits.send_invoice.module_path) <= 3
+        assert len(succeeded(limits.send_invoice.module_path)) == 36
 
     def test_a_tenants_share(self):
         assert 1 < most_at_once(order_and_rates.render.module_path) <= 8

@@ -12,9 +12,6 @@ class Gateway:
         record("charge", cents=cents, key=idempotency_key)
         await_kill("guides.uniqueness_and_limits.charge_order")
 
-    def pay(self, seller_id, payout_id, idempotency_key):
-        record("pay", payout=payout_id, key=idempotency_key)
-
     def status(self, order_id):
         return "paid"
 
@@ -26,4 +23,6 @@ class Gateway:
 
 gateway = Gateway()
 crm = SimpleNamespace(push=lambda *ids: SimpleNamespace(status_code=200, raise_for_status=lambda: None))
+vendor = SimpleNamespace(send=crm.push)
+retry_after = None  # This vendor never answers 429.
 search = SimpleNamespace(index=lambda product_id, name: record("index", product=product_id, name=name))
