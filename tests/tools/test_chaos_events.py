@@ -84,3 +84,9 @@ def test_runs_of_one_key_overlap_only_after_a_fault(ended, event, kills, is_wron
     first = run(1, ended, event=UUID(int=0), handler="limited")
     second = run(3, 4, event=UUID(int=event), handler="limited", pid=2)
     assert bool(over_the_limit([second, first], kills)) == is_wrong
+
+
+@pytest.mark.parametrize(("events", "excesses"), [([0, 1, 3], 0), ([0, 1, 2], 1), ([0, 1, 3, 4], 1)])
+def test_both_the_total_and_the_cap_of_each_share_count(events, excesses):
+    runs = [run(1 + event, 9, event=UUID(int=event), handler="shared") for event in events]  # 0 to 2 have one share.
+    assert len(over_the_limit(runs, [])) == excesses

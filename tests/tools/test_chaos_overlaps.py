@@ -22,7 +22,7 @@ def at(seconds: float) -> datetime:
 
 
 def read(runs, deliveries=(), kills=(), lives=()) -> overlaps.Overlaps:
-    """Read books in which each run is (id, worker, pid, limited, allowed, only, began, ended)."""
+    """Read books in which each run is (id, worker, pid, limited, allowed, only, began, ended, share, share_allowed)."""
 
     def execute(text: str) -> list:
         for name, rows in (
@@ -38,8 +38,19 @@ def read(runs, deliveries=(), kills=(), lives=()) -> overlaps.Overlaps:
     return overlaps.read(execute)
 
 
-def run(id, began, ended, *, pid=1, worker=ONE, limited="a", allowed=1, only=None):
-    return (id, worker, pid, limited, allowed, only, at(began), None if ended is None else at(ended))
+def run(id, began, ended, *, pid=1, worker=ONE, limited="a", allowed=1, only=None, share=None):
+    return (
+        id,
+        worker,
+        pid,
+        limited,
+        allowed,
+        only,
+        at(began),
+        None if ended is None else at(ended),
+        share,
+        share and 2,
+    )
 
 
 def claim(id, delivery, moment, worker=ONE):
@@ -60,6 +71,13 @@ def test_two_concurrent_runs_exceed_a_limit_of_one():
     assert said.startswith("a: 2 at 2026-01-01 00:00:02")
     assert "allowed 1, the last is #2" in said
     assert read([run(1, 1, 3, allowed=2), run(2, 2, 4, worker=TWO, allowed=2)], CLAIMS).over_the_limit() == []
+
+
+@pytest.mark.parametrize(("shares", "excesses", "full"), [("xyz", 0, 0), ("xxy", 0, 1), ("xxx", 1, 1), ("xxyy", 1, 2)])
+def test_both_the_total_and_the_cap_of_each_share_count(shares, excesses, full):
+    runs = [run(id, 1 + id, 9, allowed=3, share=share) for id, share in enumerate(shares)]
+    seen = read(runs, [claim(id, 1, 0) for id in range(len(shares))])
+    assert (len(seen.over_the_limit()), seen.full_shares()) == (excesses, full)
 
 
 def test_a_run_without_an_end_lasts():

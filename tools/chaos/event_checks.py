@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import zip_longest
 from typing import Any, Final, NamedTuple
@@ -14,7 +14,13 @@ from tools.chaos import event_handlers
 PATHS: Final = {
     function.__name__: f"{event_handlers.__name__}.{function.__name__}" for function in event_handlers.HANDLERS
 }
-IDEMPOTENT: Final = ("idempotent", "both", "limited")
+IDEMPOTENT: Final = ("idempotent", "both", "limited", "shared")
+# Each has a handler, the function that groups its events, and how many runs of a group may be active.
+LIMITS: Final = (
+    ("limited", event_handlers.key_of, 1),
+    ("shared", lambda event: "all shares", event_handlers.TOTAL),
+    ("shared", event_handlers.share_of, event_handlers.EACH),
+)
 
 # PostgreSQL may still run a statement that a process sent just before it was killed.
 LATE: Final = timedelta(seconds=1)
@@ -109,23 +115,31 @@ def repeats(runs: Iterable[Ran], kills: Sequence[Kill]) -> tuple[dict[str, int],
 
 def over_the_limit(runs: Iterable[Ran], kills: Sequence[Kill]) -> list[str]:
     """
-    Return each pair of runs of the limited handler that had one key at once without a cause.
+    Return each run that exceeded the limit of its key or its share without a cause.
 
-    A fault may have cost the earlier run its slot, or have held up the later one until it had lost its own.
+    A fault may have cost an earlier run its slot, or have held up the later one until it had lost its own.
     """
-    found = []
+    in_order = sorted(runs, key=lambda run: run.began)
+    return [
+        line
+        for handler, key_of, allowed in LIMITS
+        for line in _excess([run for run in in_order if run.handler == handler], key_of, allowed, kills)
+    ]
+
+
+def _excess(runs: list[Ran], key_of: Callable[[Any], str], allowed: int, kills: Sequence[Kill]) -> Iterator[str]:
     active: dict[str, list[Ran]] = {}
-    for run in sorted((run for run in runs if run.handler == "limited"), key=lambda run: run.began):
-        key = event_handlers.key_of(run.event)
+    for run in runs:
+        key = key_of(run.event)
         others = [
             other
             for other in active.get(key, [])
             if (other.ended is None or other.ended > run.began) and not _killed_in(other, kills, run)
         ]
-        if not any(pid == run.pid and after <= run.began <= before + LATE for pid, after, before in kills):
-            found += [f"{key}: {run} began beside {other}" for other in others]
+        was_held_up = any(pid == run.pid and after <= run.began <= before + LATE for pid, after, before in kills)
+        if len(others) >= allowed and not was_held_up:
+            yield f"{key}: {run} began beside {others}"
         active[key] = [*others, run]
-    return found
 
 
 def _overtook(run: Ran, kills: Sequence[Kill], following: Ran | None) -> bool:

@@ -1,5 +1,5 @@
 """
-The five event handlers and their tables.
+The six event handlers and their tables.
 
 The transactional handlers insert a row into a ledger. The others record their start and end on a separate connection.
 """
@@ -38,6 +38,8 @@ BEGAN: Final = """
 ENDED: Final = "UPDATE chaos_event_runs SET ended = clock_timestamp() WHERE run = %s::uuid AND ended IS NULL"
 MOST: Final = 100  # attempts: the kills are many
 KEYS: Final = 3  # of the handler with a limit
+TOTAL: Final = 3  # slots of the handler with shares
+EACH: Final = 2
 
 
 def _books(event: Any, handler: str) -> None:
@@ -86,4 +88,15 @@ def limited(event: Any) -> None:
     _notes(event, "limited")
 
 
-HANDLERS: Final = (transactional, plain, idempotent, both, limited)
+def share_of(event_id: uuid.UUID) -> str:
+    """Return the share in which `shared` handles an event. One is busy, so that it reaches its cap."""
+    return ("big", "big", "big", "small", "tiny")[event_id.int % 5]
+
+
+@limits_concurrency(to=TOTAL, key="events-shared", share_by=lambda event: share_of(event.id), each=EACH)
+@subscribe("chaos.happened", idempotent=True, max_attempts=MOST)
+def shared(event: Any) -> None:
+    _notes(event, "shared")
+
+
+HANDLERS: Final = (transactional, plain, idempotent, both, limited, shared)

@@ -1,4 +1,4 @@
-"""Events in the chaos run: five handlers, and some events that are published twice."""
+"""Events in the chaos run: six handlers, and some events that are published twice."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def check(causes: Causes) -> dict[str, list[str]]:
 
     `events` fails if a handler did not finish a published event as often as it should, and `event-effects` if a
     transactional handler did not take effect that often. `event-claims` fails if a run was repeated without a cause,
-    and `event-limit` if two runs of the limited handler had one key at once.
+    and `event-limit` if a handler had more runs at once than its limit or a share of it allows.
     """
     published = Counter(event for (event,) in execute("SELECT event FROM chaos_published"))
     kills = causes.kills(REPEATS)

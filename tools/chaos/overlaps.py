@@ -29,6 +29,8 @@ class Run(NamedTuple):
     only: str | None
     began: datetime
     until: datetime
+    share: str | None
+    share_allowed: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,8 +41,9 @@ class Overlaps:
     lives: list[tuple[str, datetime, datetime]]  # jobs unique until executed: (key, first run began, last run ended)
 
     def over_the_limit(self) -> list[str]:
-        """Return each time at which more runs of a key were active than its limit allows."""
-        return _excess((run.limited, run.allowed, run.began, run.until, run.id) for run in self.runs if run.limited)
+        """Return each time at which more runs of a key, or of one of its shares, were active than its limit allows."""
+        runs = [*self.runs, *self._by_share()]
+        return _excess((run.limited, run.allowed, run.began, run.until, run.id) for run in runs if run.limited)
 
     def together(self) -> list[str]:
         """Return each time at which two runs of a uniqueness key were active, or two of its jobs existed."""
@@ -49,15 +52,31 @@ class Overlaps:
 
     def full(self) -> int:
         """Return how many keys reached their limit. If none did, the limits were not tested."""
-        by_key: dict[str, list[Run]] = defaultdict(list)
-        for run in self.runs:
-            if run.limited:
-                by_key[run.limited].append(run)
-        return sum(
-            max((len(ids) for _, ids in _at_once([(r.began, r.until, r.id) for r in of_key])), default=0)
-            >= of_key[0].allowed
-            for of_key in by_key.values()
-        )
+        return _count_full(self.runs)
+
+    def full_shares(self) -> int:
+        """Return how many shares reached their cap."""
+        return _count_full(self._by_share())
+
+    def _by_share(self) -> list[Run]:
+        """Return the runs that have a share, as if each share were a key with its own limit."""
+        return [
+            run._replace(limited=f"{run.limited} (share {run.share})", allowed=run.share_allowed)
+            for run in self.runs
+            if run.share
+        ]
+
+
+def _count_full(runs: Iterable[Run]) -> int:
+    by_key: dict[str, list[Run]] = defaultdict(list)
+    for run in runs:
+        if run.limited:
+            by_key[run.limited].append(run)
+    return sum(
+        max((len(ids) for _, ids in _at_once([(r.began, r.until, r.id) for r in of_key])), default=0)
+        >= of_key[0].allowed
+        for of_key in by_key.values()
+    )
 
 
 def read(execute: Execute, unique: str = "tools.chaos.tasks.once") -> Overlaps:
@@ -70,11 +89,13 @@ def read(execute: Execute, unique: str = "tools.chaos.tasks.once") -> Overlaps:
         killed[pid].append(at)
     ((last,),) = execute("SELECT clock_timestamp()")
     runs = []
-    rows = execute("SELECT id, worker, pid, limited, allowed, sole, began, ended FROM chaos_runs ORDER BY began")
-    for id, worker, pid, limited, allowed, only, began, ended in rows:
+    rows = execute(
+        "SELECT id, worker, pid, limited, allowed, sole, began, ended, share, share_allowed FROM chaos_runs ORDER BY began"
+    )
+    for id, worker, pid, limited, allowed, only, began, ended, share, share_allowed in rows:
         ends = [ended or last, *killed[pid][bisect_right(killed[pid], began) :][:1]]
         ends += _raised_after(raised[id], worker, began)
-        runs.append(Run(id, limited, allowed or 0, only, began, max(began, min(ends))))
+        runs.append(Run(id, limited, allowed or 0, only, began, max(began, min(ends)), share, share_allowed or 0))
     lives = execute(
         f"""
         SELECT runs.sole, min(runs.began), archived.finished_at

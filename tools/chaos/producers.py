@@ -23,6 +23,7 @@ from tools.chaos.workflows import sending
 
 QUEUES: Final = ("default", "mail", "reports")
 LIMITED: Final = 6  # keys of each limit
+CUSTOMERS: Final = ("big", "big", "big", "small", "tiny")  # One is busy, so that it reaches its cap.
 ONLY: Final = 12  # uniqueness keys of each kind
 # How often each kind is sent, of all transactions.
 KINDS: Final[dict[str, int]] = {
@@ -33,6 +34,7 @@ KINDS: Final[dict[str, int]] = {
     "limited": 18,
     "limited_unique": 6,
     "limited_once": 4,
+    "shares": 3,
     "bulk": 1,
     "delayed": 8,
     "transactional": 10,
@@ -147,6 +149,15 @@ class Producer(Sender):
         """Enqueue a job with a concurrency limit of 1 and an `until_executed` key."""
         only = self._only("1o")
         self._send("limited_once", tasks.one_once, self._limit("1o"), only, self._seconds(0.0, 0.05), key=only)
+
+    def send_shares(self) -> None:
+        """Enqueue jobs of several shares of one key, one by one or with `enqueue_many()`."""
+        calls = [[self.random.choice(CUSTOMERS), self._seconds(0.0, 0.1)] for _ in range(self.random.randint(2, 8))]
+        if self.random.random() < 0.3:
+            self._send_many("shares", tasks.shared, calls[0], len(calls))
+        else:
+            for arguments in calls:
+                self._send("shares", tasks.shared, *arguments)
 
     def send_bulk(self) -> None:
         """Enqueue limited and unique jobs with `enqueue_many()`, in a batch or without one."""

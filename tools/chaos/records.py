@@ -146,6 +146,7 @@ class Records:
     batches: list[str] = field(default_factory=list)
     pauses: list[tuple[str, datetime, datetime]] = field(default_factory=list)  # of a queue, from when until when
     full: int = 0  # limits that were reached
+    full_shares: int = 0
     of_batches: int = 0
     cancels: list[Cancel] = field(default_factory=list)  # oldest first
     deadlines: dict[int, Deadline] = field(default_factory=dict)
@@ -201,6 +202,7 @@ class Records:
             "lapsed leases": sum(move.lapsed for moves in self.moves.values() for move in moves),
             "repeated runs": len(self.runs) - len({run.id for run in self.runs}),
             "limits that were reached": self.full,
+            "shares that reached their cap": self.full_shares,
             "batches": self.of_batches,
             "rolled back": len(self.undone),
             "cancelled while waiting": sum(
@@ -268,6 +270,7 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         batches=batches.wrong_at_the_end(execute, dict(members), gathered),
         pauses=pauses(execute("SELECT queue, paused, at FROM chaos_pauses ORDER BY at")),
         full=seen.full(),
+        full_shares=seen.full_shares(),
         of_batches=len(members),
         cancels=[Cancel(*row) for row in execute("SELECT id, accepted, at FROM chaos_cancels ORDER BY at")],
         deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},

@@ -43,7 +43,7 @@ SCENARIOS: dict[str, dict[str, Any]] = {
     # All jobs share one queue and priority. Faults are rare, so that the checks in usage.py judge most of the time.
     "limits": {
         "minutes": 1.0,
-        "kinds": ("saturating", "backlog", "computing"),
+        "kinds": ("saturating", "backlog", "computing", "shares", "events"),
         "only": ("kill_child",) * 3 + ("kill_worker",),
         "every": 8.0,
         "producers": 1,

@@ -13,6 +13,8 @@ CREATE: Final = """
         limited text,
         allowed int,
         sole text,
+        share text,
+        share_allowed int,
         began timestamptz NOT NULL DEFAULT clock_timestamp(),
         ended timestamptz
     );

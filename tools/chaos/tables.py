@@ -129,8 +129,8 @@ INDEXES: Final = """
 """
 # A reply may be lost, and the row be there: the run has made its token up, and says it again.
 BEGAN: Final = """
-    INSERT INTO chaos_runs (token, id, worker, pid, kind, attempt, limited, allowed, sole)
-    VALUES (%s::uuid, %s::bigint, %s::uuid, %s::int, %s::text, %s::int, %s::text, %s::int, %s::text)
+    INSERT INTO chaos_runs (token, id, worker, pid, kind, attempt, limited, allowed, sole, share, share_allowed)
+    VALUES (%s::uuid, %s::bigint, %s::uuid, %s::int, %s::text, %s::int, %s::text, %s::int, %s::text, %s::text, %s::int)
     ON CONFLICT (token) DO NOTHING
 """
 ENDED: Final = """

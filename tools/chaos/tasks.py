@@ -24,6 +24,7 @@ from tools.chaos.tables import BEGAN, ENDED
 
 MOST: Final = 40  # attempts of what must not become a dead letter: the kills are many
 FEW: Final = 3  # attempts of what must
+EACH: Final = 2  # slots of a share
 
 
 class Expected(Exception):
@@ -45,11 +46,29 @@ def unique_key(limited: str, only: str, *args: Any) -> str:
 class Run:
     """A run that records its start and its end."""
 
-    def __init__(self, kind: str, context: Any, limited: str | None, allowed: int | None, only: str | None) -> None:
+    def __init__(
+        self,
+        kind: str,
+        context: Any,
+        limited: str | None,
+        allowed: int | None,
+        only: str | None,
+        share: str | None = None,
+    ) -> None:
         result = context.task_result
         self.token, self.id, self.kind = uuid.uuid4(), int(result.id), kind
         self.attempt = context.attempt
-        self._rest = (result.worker_ids[-1], os.getpid(), kind, self.attempt, limited, allowed, only)
+        self._rest = (
+            result.worker_ids[-1],
+            os.getpid(),
+            kind,
+            self.attempt,
+            limited,
+            allowed,
+            only,
+            share,
+            EACH if share else None,
+        )
 
     def begin(self) -> Run:
         note(BEGAN, self.token, self.id, *self._rest)
@@ -67,8 +86,9 @@ def _run(
     allowed: int | None = None,
     only: str | None = None,
     fails: float = 0.03,
+    share: str | None = None,
 ) -> None:
-    run = Run(kind, context, limited, allowed, only).begin()
+    run = Run(kind, context, limited, allowed, only, share).begin()
     _sleep(seconds)
     if (chance := random.random()) < fails:
         run.end("failed")
@@ -140,6 +160,12 @@ def two(context: Any, limited: str, seconds: float) -> None:
 @task(takes_context=True, backoff=soon, max_attempts=MOST)
 def three(context: Any, limited: str, seconds: float) -> None:
     _run("limited", context, seconds, limited, 3)
+
+
+@limits_concurrency(to=3, key="limit-shares", share_by=lambda customer: customer, each=EACH)
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def shared(context: Any, customer: str, seconds: float) -> None:
+    _run("shares", context, seconds, "limit-shares", 3, share=customer)
 
 
 @ensures_uniqueness(key=lambda only, *args: only, on_conflict="discard")

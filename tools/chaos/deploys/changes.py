@@ -2,6 +2,7 @@
 Draw what a deploy changes. One deploy adds, removes, renames and alters a declaration of every kind.
 
 The kinds are tasks, handlers, consumer groups, schedules, concurrency limits, ordered limits, rate limits and breakers.
+It also adds, alters and removes the shares of a task's limit and of a handler's.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ class Code:
     transactional: bool = False
     queue: str = "default"
     limit: int | None = None
+    each: int | None = None  # the cap of a share, if the limit has shares
     ordered: bool = False
     rate: int | None = None  # starts in RATE_PERIOD
     breaker: int | None = None  # its `at_most`
@@ -70,7 +72,7 @@ class Subject:
 def draw_subjects(random: Random) -> list[Subject]:
     """Return the changes of a deploy."""
     kinds = (_handlers, _groups, _schedules, _limits, _ordered, _rates, _breakers, _tasks)
-    return [subject for kind in kinds for subject in kind(random)]
+    return [*_shares(), *(subject for kind in kinds for subject in kind(random))]
 
 
 def _coin(random: Random) -> bool:
@@ -116,6 +118,15 @@ def _rule(random: Random, kind: str, field: str, values: list[int], **fixed: obj
 def _limits(random: Random) -> Iterator[Subject]:
     yield from _rule(random, "limit", "limit", [1, 2, 3])
     yield Subject("limit", "rename_paused", code := _task(random, limit=3, keyed=False), _renamed(code), paused=True)
+
+
+def _shares() -> Iterator[Subject]:
+    for kind, topics in (("limit", ()), ("handler", TOPICS[:1])):
+        plain = Code(limit=2, topics=topics)
+        shared = replace(plain, each=1)
+        yield Subject(kind, "add_shares", plain, shared)
+        yield Subject(kind, "remove_shares", shared, plain)
+        yield Subject(kind, "alter_shares", replace(plain, each=2), shared)
 
 
 def _ordered(random: Random) -> Iterator[Subject]:

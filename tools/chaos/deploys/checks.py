@@ -255,14 +255,17 @@ class Checker:
         return max((getattr(code, field) or math.inf for code in codes if code), default=math.inf)
 
     def over_the_limit(self) -> list[str]:
-        """A limit holds if all running workers of the task's queue declare one. If they differ, the highest counts."""
+        """A limit or a share's cap holds if all running workers of the queue declare one. The highest counts."""
         found = []
         for subject in self.plan.subjects:
-            runs = self.runs[subject.name] if subject.kind in {"limit", "ordered"} else []
+            runs = self.runs[subject.name] if subject.kind in {"limit", "ordered", "handler"} else []
             for run in runs:
                 active = [other for other in runs if other.began <= run.began < other.ended]
                 if len(active) > (allowed := self._allowed(subject, "limit", active[0].began, run.began)):
                     found.append(f"{self._at(run)} made {len(active)} at once, under a limit of {allowed}")
+                in_share = [other for other in active if other.share == run.share]
+                if len(in_share) > (allowed := self._allowed(subject, "each", in_share[0].began, run.began)):
+                    found.append(f"{self._at(run)} made {len(in_share)} at once in its share, under a cap of {allowed}")
         return found
 
     def over_the_rate(self) -> list[str]:

@@ -31,6 +31,7 @@ class Run(NamedTuple):
     began: float
     ended: float
     failed: bool
+    share: int  # It matters only under a limit with shares.
 
 
 class Step(NamedTuple):

@@ -14,7 +14,7 @@ PROJECT: Final = Path(__file__).with_name("project")
 HEADER: Final = """\
 from django_pgbus import Stream, circuit_breaker, consume, current_job, current_slot, limits_concurrency, limits_rate
 from django_pgbus import recurring, subscribe, task
-from recording import run, wrapped
+from recording import run, share_of, wrapped
 """
 BURST: Final = 4  # jobs that are sent together, which is more than any limit allows
 
@@ -39,6 +39,8 @@ def write(folder: Path, release: str, subjects: Iterable[Subject]) -> None:
 
 def _traffic(subject: Subject, release: str) -> list[dict[str, object]]:
     sent = {"subject": subject.name, "burst": 1, "topic": None}
+    if subject.kind == "handler" and subject.old and subject.old.limit:
+        return [sent | {"way": "publish", "topic": TOPICS[0], "repeats": False, "burst": BURST}]
     if subject.kind == "handler":
         repeats = all(code.idempotent for code in (subject.old, subject.new) if code)
         return [sent | {"way": "publish", "topic": topic, "repeats": repeats} for topic in TOPICS]
@@ -57,7 +59,9 @@ def _task(subject: str, function: str, code: Code) -> str:
     retries = ", max_attempts=20, backoff=lambda error, context: 60" if kind == "breaker" else ""
     lines = []
     if code.limit:
-        lines.append(f"@limits_concurrency(to={code.limit}, ordered={code.ordered}{key})")
+        lines.append(
+            f"@limits_concurrency(to={code.limit}, ordered={code.ordered}{key}{_shares(code, 'number', 'number')})"
+        )
     if code.rate:
         lines.append(f"@limits_rate(to={code.rate}, per={RATE_PERIOD}{key})")
     if code.breaker:
@@ -70,14 +74,20 @@ def _task(subject: str, function: str, code: Code) -> str:
     return "\n".join(lines)
 
 
+def _shares(code: Code, parameter: str, number: str) -> str:
+    return f", share_by=lambda {parameter}: share_of({number}), each={code.each}" if code.each else ""
+
+
 def _handler(subject: str, function: str, code: Code) -> str:
     options = [repr(f"{subject}.{topic}") for topic in code.topics]
     options += [f"queue_name={code.queue!r}", f"idempotent={code.idempotent}", f"transactional={code.transactional}"]
     options += [f"name={subject!r}"] * code.named
+    limit = f"@limits_concurrency(to={code.limit}{_shares(code, 'event', 'event.payload')})\n" if code.limit else ""
+    kind = "limit" if code.limit else None
     return "@wrapped\n" * code.decorated + (
-        f"@subscribe({', '.join(options)})\n"
+        f"{limit}@subscribe({', '.join(options)})\n"
         f"def {function}(event):\n"
-        f"    run({subject!r}, event.payload, event.attempt, {code.transactional})\n"
+        f"    run({subject!r}, event.payload, event.attempt, {code.transactional}, kind={kind!r})\n"
     )
 
 

@@ -16,6 +16,7 @@ HOLD_SECONDS = 0.03  # long enough for the jobs of a burst to overlap if nothing
 
 def run(subject, number, attempt, transactional, kind=None, argument=None):
     record = {"subject": subject, "number": number, "attempt": attempt, "release": RELEASE, "argument": argument}
+    record["share"] = share_of(number)
     record["claimed"] = record["began"] = time.time()
     record["failed"] = kind == "breaker" and (SHARED / "outage").exists()
     if kind == "rate":
@@ -29,6 +30,11 @@ def run(subject, number, attempt, transactional, kind=None, argument=None):
         file.write(f"{json.dumps(record | {'ended': time.time()})}\n".encode())
     if record["failed"]:
         raise ConnectionError("The service is down.")
+
+
+def share_of(number):
+    """The first two jobs or events of a burst have one share, and the others one each."""
+    return max(number % 10, 1)
 
 
 def execute(statement, *values):
