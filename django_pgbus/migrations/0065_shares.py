@@ -4,112 +4,119 @@ from django.db import migrations, models
 
 from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField
 
-SHARE = """(left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C")"""
-AWAITS_TURN = (
-    """((waits_for = 'semaphore' AND due_at IS NULL AND strpos(constraints::text, '"share": "') > 0) IS TRUE)"""
-)
+SHARE = """(coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C")"""
+AWAITS_TURN = "((waits_for = 'semaphore' AND due_at IS NULL) IS TRUE)"
 
 NEXT_IN_TURN = """
 CREATE OR REPLACE FUNCTION pgbus_next_in_turn(limit_key text, wanted int, most int, leaving bigint[])
 RETURNS TABLE (job_id bigint, job_priority smallint, job_share text) ROWS 10
-LANGUAGE plpgsql SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+LANGUAGE plpgsql SET enable_seqscan = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
-    held text[];
-    paused text[];
-    last_shares jsonb;
-    level smallint := 32767;
-    last text;
-    line record;
-    at_share text;
-    at_queue text;
+    slots_held jsonb := (
+        SELECT coalesce(jsonb_object_agg(share, jobs), '{}')
+        FROM (
+            SELECT coalesce(
+                       (SELECT (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") FROM pgbus_messages WHERE id = slot.message_id),
+                       (SELECT (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") FROM pgbus_delayed WHERE id = slot.message_id),
+                       (SELECT (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") FROM pgbus_blocked_executions WHERE id = slot.message_id),
+                       ''
+                   ) AS share,
+                   count(*) AS jobs
+            FROM pgbus_semaphore_slots AS slot
+            WHERE slot.key = limit_key AND slot.message_id <> ALL (leaving)
+            GROUP BY 1
+        ) AS holders
+    );
+    open_queues text[] := ARRAY(
+        WITH RECURSIVE queues (name) AS (
+            SELECT ''::text
+            UNION ALL
+            SELECT (
+                SELECT queue::text FROM pgbus_blocked_executions
+                WHERE key = limit_key AND queue > queues.name AND ((waits_for = 'semaphore' AND due_at IS NULL) IS TRUE)
+                ORDER BY queue LIMIT 1
+            )
+            FROM queues WHERE name IS NOT NULL
+        )
+        SELECT name FROM queues WHERE name > '' AND NOT coalesce(queues.name = ANY (ARRAY(SELECT state.queue FROM pgbus_queue_states AS state WHERE (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp()) ORDER BY 1)), false)
+    );
+    served_by_priority jsonb := (SELECT turns FROM pgbus_semaphores WHERE key = limit_key);
+    picked bigint[] := '{}';
+    at_most_priority int := 32767;
+    served_last text;
+    lap_ends_at text COLLATE "C";
+    from_share text;
     has_wrapped boolean;
-    shares text[];
-    queues text[];
-    idle text[];
+    slots int;
+    fewest int;
+    fewest_in_next_lap int;
 BEGIN
-    SELECT ARRAY(
-               SELECT coalesce(
-                   (SELECT (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") FROM pgbus_messages WHERE id = slot.message_id),
-                   (SELECT (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") FROM pgbus_delayed WHERE id = slot.message_id),
-                   (SELECT (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") FROM pgbus_blocked_executions WHERE id = slot.message_id),
-                   ''
-               )
-               FROM pgbus_semaphore_slots AS slot
-               WHERE slot.key = limit_key AND slot.message_id <> ALL (leaving)
-           ),
-           ARRAY(SELECT state.queue FROM pgbus_queue_states AS state WHERE (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())),
-           (SELECT turns FROM pgbus_semaphores WHERE key = limit_key)
-    INTO held, paused, last_shares;
+    LOOP  -- for each priority
+        job_priority := (
+            SELECT max(job.priority) FROM unnest(open_queues) AS open_queue, LATERAL (
+                SELECT priority FROM pgbus_blocked_executions WHERE key = limit_key AND queue = open_queue AND ((waits_for = 'semaphore' AND due_at IS NULL) IS TRUE)
+                AND priority <= at_most_priority ORDER BY priority DESC LIMIT 1
+            ) AS job
+        );
+        EXIT WHEN job_priority IS NULL;
+        at_most_priority := job_priority - 1;
+        served_last := coalesce(served_by_priority ->> job_priority::text, '');
+        fewest := 0;
 
-    LOOP
-        SELECT priority INTO level FROM pgbus_blocked_executions
-        WHERE key = limit_key AND priority < level AND ((waits_for = 'semaphore' AND due_at IS NULL AND strpos(constraints::text, '"share": "') > 0) IS TRUE)
-        ORDER BY priority DESC LIMIT 1;
-        EXIT WHEN NOT FOUND;
+        WHILE fewest IS NOT NULL LOOP  -- for each lap
+            lap_ends_at := served_last;
+            from_share := served_last || chr(1);
+            has_wrapped := false;
+            fewest_in_next_lap := NULL;
 
-        last := coalesce(last_shares ->> level::text, '~');
-        at_share := last || '~';  -- This sorts right after `last`.
-        at_queue := '';
-        has_wrapped := false;
-        shares := '{}';
-        queues := '{}';
-        idle := '{}';
-        LOOP
-            SELECT (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") AS share, queue INTO line FROM pgbus_blocked_executions
-            WHERE key = limit_key AND priority = level AND ((waits_for = 'semaphore' AND due_at IS NULL AND strpos(constraints::text, '"share": "') > 0) IS TRUE) AND ((left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C"), queue) > (at_share, at_queue)
-            ORDER BY (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C"), queue LIMIT 1;
-            IF NOT FOUND THEN
-                EXIT WHEN has_wrapped;
-                has_wrapped := true;
-                at_share := '';
-                CONTINUE;
-            END IF;
-            EXIT WHEN has_wrapped AND line.share > last COLLATE "C";
-            EXIT WHEN wanted > 0 AND cardinality(idle) >= wanted AND line.share <> at_share;
-            at_share := line.share;
-            at_queue := line.queue;
-            CONTINUE WHEN at_queue = ANY (paused) OR cardinality(array_positions(held, at_share)) >= most;
-            IF wanted = 0 THEN
-                RETURN NEXT;
-                RETURN;
-            END IF;
-            IF at_share <> ALL (held || idle) THEN
-                -- A share whose jobs are all locked must not hold up the ring.
-                PERFORM FROM pgbus_blocked_executions WHERE key = limit_key AND priority = level AND ((waits_for = 'semaphore' AND due_at IS NULL AND strpos(constraints::text, '"share": "') > 0) IS TRUE) AND (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") = at_share AND queue = at_queue
-                ORDER BY id + 0 LIMIT 1 FOR UPDATE SKIP LOCKED;
-                CONTINUE WHEN NOT FOUND;
-                idle := idle || at_share;
-            END IF;
-            shares := shares || at_share;
-            queues := queues || at_queue;
+            LOOP  -- for each share
+                job_share := (
+                    SELECT min(job.share) FROM unnest(open_queues) AS open_queue, LATERAL (
+                        SELECT (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") AS share
+                        FROM pgbus_blocked_executions WHERE key = limit_key AND queue = open_queue AND ((waits_for = 'semaphore' AND due_at IS NULL) IS TRUE)
+                        AND priority = job_priority AND (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") >= from_share
+                        ORDER BY 1 LIMIT 1
+                    ) AS job
+                );
+                IF job_share IS NULL AND NOT has_wrapped THEN
+                    has_wrapped := true;
+                    from_share := '';
+                    CONTINUE;
+                END IF;
+                EXIT WHEN job_share IS NULL OR (has_wrapped AND job_share > lap_ends_at);
+                from_share := job_share || chr(1);
+
+                slots := coalesce((slots_held ->> job_share)::int, 0);
+                CONTINUE WHEN slots >= most AND job_share <> '';
+                IF wanted = 0 THEN
+                    RETURN NEXT;
+                    RETURN;
+                END IF;
+
+                IF slots = fewest THEN
+                    job_id := (
+                        SELECT min(job.id) FROM unnest(open_queues) AS open_queue, LATERAL (
+                            SELECT id FROM pgbus_blocked_executions WHERE key = limit_key AND queue = open_queue AND ((waits_for = 'semaphore' AND due_at IS NULL) IS TRUE)
+                            AND priority = job_priority AND (coalesce(left(split_part(constraints::text, '"share": "', 2), 16), '') COLLATE "C") = job_share
+                            AND id <> ALL (picked) ORDER BY id + 0 LIMIT 1 FOR UPDATE SKIP LOCKED
+                        ) AS job
+                    );
+                    CONTINUE WHEN job_id IS NULL;
+                    RETURN NEXT;
+                    picked := picked || job_id;
+                    IF cardinality(picked) = wanted THEN
+                        RETURN;
+                    END IF;
+                    served_last := job_share;
+                    slots := slots + 1;
+                    slots_held := slots_held || jsonb_build_object(job_share, slots);
+                END IF;
+                IF slots > fewest THEN
+                    fewest_in_next_lap := least(fewest_in_next_lap, slots);
+                END IF;
+            END LOOP;
+            fewest := fewest_in_next_lap;
         END LOOP;
-        CONTINUE WHEN cardinality(shares) = 0;
-
-        -- `nth_slot` is how many slots a job's share would hold with it.
-        FOR job_id, job_share IN
-            SELECT id, share
-            FROM (
-                SELECT job.id, lines.share, array_position(shares, lines.share) AS place,
-                       cardinality(array_positions(held, lines.share))
-                       + row_number() OVER (PARTITION BY lines.share ORDER BY job.id) AS nth_slot
-                FROM unnest(shares, queues) AS lines (share, of_queue)
-                CROSS JOIN LATERAL (
-                    SELECT id FROM pgbus_blocked_executions
-                    WHERE key = limit_key AND priority = level AND ((waits_for = 'semaphore' AND due_at IS NULL AND strpos(constraints::text, '"share": "') > 0) IS TRUE) AND (left(split_part(constraints::text, '"share": "', 2), 16) COLLATE "C") = lines.share AND queue = lines.of_queue
-                    ORDER BY id + 0 LIMIT least(most, wanted - cardinality(idle) + 1) FOR UPDATE SKIP LOCKED
-                ) AS job
-                WHERE cardinality(idle) < wanted OR lines.share = ANY (idle)
-            ) AS ranked
-            WHERE nth_slot <= most
-            ORDER BY nth_slot, place
-            LIMIT wanted
-        LOOP
-            job_priority := level;
-            RETURN NEXT;
-            held := held || job_share;
-            wanted := wanted - 1;
-        END LOOP;
-        EXIT WHEN wanted = 0;
     END LOOP;
 END
 $$;
@@ -130,7 +137,7 @@ class Migration(OnlineMigration):
                 "DROP INDEX CONCURRENTLY IF EXISTS pgbus_blocked_shares",
                 (
                     "CREATE INDEX CONCURRENTLY pgbus_blocked_shares ON pgbus_blocked_executions "
-                    f"(key, priority, {SHARE}, queue, (id + 0)) WHERE {AWAITS_TURN}"
+                    f"(key, queue, priority, {SHARE}, (id + 0)) WHERE {AWAITS_TURN}"
                 ),
             ],
             reverse_sql=["DROP INDEX IF EXISTS pgbus_blocked_shares"],
@@ -139,9 +146,9 @@ class Migration(OnlineMigration):
                     model_name="blockedexecution",
                     index=models.Index(
                         models.F("key"),
+                        models.F("queue"),
                         models.F("priority"),
                         models.Func(template=SHARE, output_field=models.TextField()),
-                        models.F("queue"),
                         models.F("id") + 0,
                         name="pgbus_blocked_shares",
                         condition=models.Q(models.Func(template=AWAITS_TURN, output_field=models.BooleanField())),
