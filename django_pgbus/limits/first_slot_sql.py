@@ -11,8 +11,7 @@ from django_pgbus.queues.fragments import same_claim
 #   slot    inserts the slot, unless another transaction has just taken that number
 #
 # An insert cannot skip a locked row, so `lock_timeout` limits its wait. With NULL, the session's timeout stays in effect.
-TAKE = Statement(
-    sql=f"""
+_TAKE = f"""
     WITH leased AS MATERIALIZED (
         SELECT message.id,
                set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
@@ -22,8 +21,8 @@ TAKE = Statement(
           AND num_nonnulls(message.leased_until) = 1
         FOR UPDATE OF message SKIP LOCKED
     ), offer AS MATERIALIZED (
-        SELECT id, (pgbus_offer_slot(
-            NULL, %(queue)s::text, %(key)s::text, %(name)s::text, %(to)s::int, %(highest)s::int
+        SELECT id, ({{offer_slot}}(
+            NULL, %(queue)s::text, %(key)s::text, %(name)s::text, %(to)s::int, %(highest)s::int{{share}}
         )) AS found
         FROM leased
     ), slot AS (
@@ -40,6 +39,11 @@ TAKE = Statement(
     FROM slot
     WHERE id = ANY (ARRAY[slot.message_id])
     RETURNING (SELECT (found).slots FROM offer) AS slots
-    """,
+    """
+
+TAKE = Statement(sql=_TAKE.format(offer_slot="pgbus_offer_slot", share=""), locks=("messages", "semaphores"))
+
+TAKE_IN_SHARE = Statement(
+    sql=_TAKE.format(offer_slot="pgbus_offer_share_slot", share=", %(share)s::text, %(each)s::int"),
     locks=("messages", "semaphores"),
 )

@@ -76,4 +76,8 @@ def overread_by_functions(known_key: str) -> dict[str, int]:
             call(sql.SEND_WITH_SLOT, key=key)
             call(sql.SEND_WITH_SLOT, key=key, unique_key="new")
             call(sql.SEND_PARKED, key=key, unique_key="new")
+        for key in ("new with shares", known_key):
+            id, *_ = call(sql.SEND_PARKED, key=key)
+            call(sql.PROMOTE_NEW_IN_SHARE, key=key, id=id, share="a", each=1)
+            call(sql.SEND_WITH_SLOT_IN_SHARE, key=key, share="b", each=1)
     return overread
