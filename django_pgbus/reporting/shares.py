@@ -34,7 +34,8 @@ def limit_with_share(constraints: str | None) -> BoundLimit | None:
 
 def awaits_turn(job: Any) -> bool:
     """Return whether a job with a share is parked for a slot. It then has no fixed place among the key's parked jobs."""
-    return getattr(job, "waits_for", "") == BoundLimit.waits_for and limit_with_share(job.constraints) is not None
+    stored = getattr(job, "constraints", None)  # A copy on an event's page has none.
+    return getattr(job, "waits_for", "") == BoundLimit.waits_for and limit_with_share(stored) is not None
 
 
 def cap_of(task: str, limit: BoundLimit) -> int | None:
