@@ -18,6 +18,7 @@ from django_pgbus.observability import demand
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency
 from django_pgbus.observability.mcp.tools.why import pgbus_why
 from django_pgbus.reporting import health, job_status, shares
+from django_pgbus.reporting.job_list import BY_TURN
 from django_pgbus.reporting.keys import concurrency_keys
 from django_pgbus.tasks.masking import MASK
 from tests.admin.job_lists import found, listed
@@ -107,6 +108,8 @@ def test_parked_jobs_are_listed_and_found_by_share(admin_client):
     assert {row["share"] for row in listed(admin_client, "blockedexecution")["rows"]} == {"c-42", "c-420"}
     assert sorted(found(admin_client, "blockedexecution", q="c-42")) == [short, long]
     assert found(admin_client, "blockedexecution", q="share=c-42") == [short]
+
+    assert listed(admin_client, "blockedexecution", key="vendor")["order"] != BY_TURN.description
 
     pgbus("cancel", "--state", "parked", "--search", "share=c-42", "--yes")
     assert parked() == [long]

@@ -94,7 +94,11 @@ class ParkedList:
         # A key's actions ignore the list's filters, so a list that shows only some of its jobs does not offer them.
         is_whole_key = is_one_key and search.values.keys() <= {"state", "key", "waits_for"}
         buttons = [button for button in self._key_buttons(self.jobs[0]) if button["url"]] if is_whole_key else []
+        order = {}
+        if is_whole_key and any(map(shares.awaits_turn, self.jobs)):
+            order["order"] = gettext("Each share's jobs are in order. The shares take turns.")
         return {
+            **order,
             "title": gettext("Parked jobs"),
             "rows": [row | self._parked_cells(job, row) for job, row in zip(self.jobs, rows, strict=True)],
             "key_buttons": buttons,
