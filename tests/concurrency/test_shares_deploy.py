@@ -17,10 +17,10 @@ from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
-from django_pgbus.testing import run_enqueued
+from django_pgbus.testing import deliver_published, run_enqueued
 from tests.events.examples import nobody_subscribed as nobody_subscribed
-from tests.support.constrained import enqueue, parked, slots
-from tests.support.queueing import COMMITTED
+from tests.support.constrained import enqueue, parked, run, slots
+from tests.support.queueing import COMMITTED, complete
 from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
@@ -103,17 +103,18 @@ def test_the_backlog_of_a_handler_gets_shares(monkeypatch):
     handler = handlers[f"{__name__}.on_fetched"]
     subscriptions.declare([handler])
     enqueue(fetch, "holder")
-    execute("UPDATE pgbus_messages SET queue = 'elsewhere'")
+    holder = run()
     with monkeypatch.context() as older_code:
         older_code.setitem(handlers, handler.path, replace(handler, limit=replace(handler.limit, share_by=None)))
         for customer in ["big"] * 5 + ["small"]:
             publish("backlog.fetched", customer)
-        run_enqueued(queues=["default"])
+        deliver_published()
     assert parked_shares() == [""] * 6
     runnable.forget()
     finish_pass()
     assert parked_shares() == ["big"] * 5 + ["small"]
-    run_enqueued()
+    complete(holder)
+    deliver_published()
     assert calls.index("small") <= 2
 
 
@@ -140,10 +141,9 @@ def test_later_jobs_of_older_code_get_shares_and_no_job_is_read_again(deploy):
 
 
 def test_a_share_that_was_hidden_in_the_backlog_takes_the_free_slot(deploy):
-    older = changed(fetch, limit=replace(PLAIN, to=2))
+    first = enqueue(changed(fetch, limit=SHARED), "big")
+    big, small = enqueue(fetch, "big"), enqueue(fetch, "small")
     deploy(replace(SHARED, to=2, each=1))
-    first, _ = enqueue(fetch, "big"), enqueue(fetch, "big")
-    big, small = enqueue(older, "big"), enqueue(older, "small")
     finish_pass()
     assert set(slots()) == {first, small}
     assert big in parked()
