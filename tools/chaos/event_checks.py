@@ -53,7 +53,8 @@ def wrong(published: Counter[Any]) -> list[str]:
         for statement in (
             "SELECT handler, event FROM chaos_event_ledger",
             "SELECT task, event_id FROM pgbus_archive WHERE outcome = 'succeeded' AND topic = 'chaos.happened'",
-            "SELECT handler, event_id FROM pgbus_processed_events WHERE completed_at IS NOT NULL",
+            # The claims against exact repeats have "@=" and a digest after the handler's name.
+            "SELECT handler, event_id FROM pgbus_processed_events WHERE completed_at IS NOT NULL AND handler !~ '@='",
         )
     )
     for name, path in PATHS.items():
