@@ -14,6 +14,7 @@ import django_pgbus as pgbus
 from django_pgbus import InvalidHandler, InvalidKey, Limit, limits_concurrency, publish, subscribe, task, workflows
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
+from django_pgbus.checks import check_project
 from django_pgbus.compat import InvalidTask
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.concurrency.tenants import DeclaredLimit
@@ -386,4 +387,4 @@ def test_the_limits_of_a_key_must_agree_on_shares(monkeypatch, kind, key, option
         DeclaredLimit(kind, "shop.c", Limit(to=3, key=key, **options)),
     ]
     monkeypatch.setattr(checks, "declared_limits", lambda: declared)
-    assert [error.id for error in checks.check_shares()] == ["pgbus.E047"] * is_refused
+    assert [error.id for error in check_project(None)].count("pgbus.E047") == is_refused
