@@ -25,7 +25,7 @@ from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 PATH = f"{__name__}.fetch"
-PLAIN = Limit(to=1, key="vendor")
+PLAIN = Limit(to=1, key="deployed-vendor")
 SHARED = replace(PLAIN, share_by=lambda customer: customer)
 calls = []
 
@@ -36,7 +36,7 @@ def fetch(customer):
 
 
 @subscribe("backlog.fetched")
-@limits_concurrency(to=1, key="vendor", share_by=lambda event: event.payload)
+@limits_concurrency(to=1, key="deployed-vendor", share_by=lambda event: event.payload)
 def on_fetched(event):
     calls.append(event.payload)
 
@@ -190,7 +190,7 @@ def test_raising_or_removing_the_cap_applies_to_the_backlog(deploy, limit, held)
         enqueue(fetch, "big")
     assert len(slots()) == 2
     deploy(limit)
-    promoting.promote_parked(["vendor"])
+    promoting.promote_parked(["deployed-vendor"])
     assert len(slots()) == held
     enqueue(fetch, "newer")
     run_enqueued()
@@ -203,7 +203,7 @@ def test_lowering_the_cap_applies_to_the_backlog(deploy):
         enqueue(fetch, "big")
     deploy(replace(SHARED, to=4, each=1))
     execute("DELETE FROM pgbus_semaphore_slots")
-    promoting.promote_parked(["vendor"])
+    promoting.promote_parked(["deployed-vendor"])
     assert len(slots()) == 1
 
 

@@ -26,17 +26,22 @@ LEVELS = (Level("default", 5), Level("default", 0))
 STEPS = 120
 
 
-@limits_concurrency(to=3, key=KEY, share_by=lambda customer: customer, each=2)
+def same_key(*args):
+    """A computed key hides from the system checks that these tasks disagree about shares."""
+    return KEY
+
+
+@limits_concurrency(to=3, key=same_key, share_by=lambda customer: customer, each=2)
 @task
 def two_of_three(customer): ...
 
 
-@limits_concurrency(to=2, key=KEY, share_by=lambda customer: customer, each=1)
+@limits_concurrency(to=2, key=same_key, share_by=lambda customer: customer, each=1)
 @task
 def one_of_two(customer): ...
 
 
-@limits_concurrency(to=3, key=KEY, share_by=lambda customer: customer)
+@limits_concurrency(to=3, key=same_key, share_by=lambda customer: customer)
 @task
 def any_of_three(customer): ...
 

@@ -28,23 +28,28 @@ pytestmark = [COMMITTED, pytest.mark.races]
 KEY = "vendor"
 
 
-@limits_concurrency(to=3, key=KEY, share_by=lambda customer: customer, each=2)
+def same_key(*args):
+    """A computed key hides from the system checks that these tasks disagree about shares."""
+    return KEY
+
+
+@limits_concurrency(to=3, key=same_key, share_by=lambda customer: customer, each=2)
 @task
 def call(customer: str) -> None: ...
 
 
-@limits_concurrency(to=3, key=KEY, share_by=lambda customer: customer, each=1)
+@limits_concurrency(to=3, key=same_key, share_by=lambda customer: customer, each=1)
 @task
 def careful_call(customer: str) -> None: ...
 
 
-@limits_concurrency(to=3, key=KEY)
+@limits_concurrency(to=3, key=same_key)
 @task
 def call_without_share(customer: str) -> None: ...
 
 
 @ensures_uniqueness(key=lambda customer: "report", strategy="while_executing", on_conflict="keep_last")
-@limits_concurrency(to=3, key=KEY, share_by=lambda customer: customer, each=2)
+@limits_concurrency(to=3, key=same_key, share_by=lambda customer: customer, each=2)
 @task
 def newest_call(customer: str) -> None: ...
 
