@@ -1,6 +1,7 @@
 """Find the values that a job's `constraints` can hold, from the annotations and constants of the package."""
 
 import sys
+from collections.abc import Callable
 from dataclasses import fields
 from datetime import timedelta
 from itertools import product
@@ -17,6 +18,7 @@ EXAMPLES = {
     timedelta: [timedelta(seconds=90)],
     dict: [{}],
     type: [OSError],
+    Callable: [str],
     tuple: [],  # of exception classes, which no job stores
 }
 
