@@ -21,6 +21,8 @@ EXAMPLES = {
     Callable: [str],
     tuple: [],  # of exception classes, which no job stores
 }
+# These options of a limit are combined only with each other and with `to`. All combinations would take minutes.
+COMBINED_APART = ("per_tenant", "share_by", "each")
 
 
 def candidates(hint, module):
@@ -50,12 +52,16 @@ def declarations(kind):
     """Return the arguments of each valid rule of this class. They omit defaults, which a release may not know."""
     hints = get_type_hints(kind)
     defaults = {field.name: field.default for field in fields(kind) if field.name != "key"}
-    tried = combinations({name: candidates(hints[name], sys.modules[kind.__module__]) for name in defaults})
+    values = {name: candidates(hints[name], sys.modules[kind.__module__]) for name in defaults}
+    apart = {name: values.pop(name) for name in COMBINED_APART if name in values}
+    tried = combinations(values)
+    if apart:
+        tried += combinations({"to": values["to"], **apart})
     valid = [arguments for arguments in tried if not kind(**arguments).problem()]
     assert valid, f"No combination of candidates is a valid {kind.__name__}."
     for name in defaults:
         if get_origin(hints[name]) is Literal:
-            assert {arguments[name] for arguments in valid} >= set(get_args(hints[name]))
+            assert {arguments.get(name) for arguments in valid} >= set(get_args(hints[name]))
     return [{name: value for name, value in arguments.items() if value != defaults[name]} for arguments in valid]
 
 
