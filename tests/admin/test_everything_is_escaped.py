@@ -64,6 +64,7 @@ TEXTS: Final = """
 DOCUMENTS: Final = {
     "apps": [EVIL],
     "replacements": {EVIL: "2000-01-01"},
+    "turns": {"0": EVIL},
     "cause": {"job": 1, "task": EVIL, "queue": EVIL, "exception": EVIL},
     "declarations": {"task": {EVIL: [EVIL, {}, EVIL, [EVIL]]}},
     "payload": {"args": [EVIL], "kwargs": {EVIL: {EVIL: [EVIL]}}, "payload": {EVIL: EVIL}, "headers": {EVIL: EVIL}},
