@@ -42,10 +42,10 @@ class Expected:
     broken: int = 0
 
 
-def expected(path: Path) -> Expected:
+def expected(path: Path, date_order: str = "") -> Expected:
     """Read an order file and return the result that importing it should have."""
     asked = Expected()
-    for line, row in rows.read(path):
+    for line, row in rows.read(path, date_order):
         try:
             order = rows.validate(row)
         except rows.BrokenRowError:
@@ -92,13 +92,12 @@ def close(
     add_ledger(summary)
     _add_limits(summary)
     _add_jobs(summary, dead, killed)
-    summary.reasons += [f"line {line} refused: {reason}" for line, reason in imported.refused]
     return summary
 
 
 def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadLetter]) -> None:
     """Add the outcomes of the order file's rows to the summary, and report any that differ from the expected."""
-    asked = expected(path)
+    asked = expected(path, imported.date_order)
     orders = {order.order_id: as_row(order) for order in Order.objects.iterator()}
     results = [json.loads(text) for text in _results("import_order")]
     written = Counter(result["order"] for result in results if result["written"])
@@ -107,7 +106,6 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
     lost = imported.enqueued - len(orders) - again - len(dead) - waiting
 
     summary.add("rows in the file", imported.read)
-    summary.add("  refused by the importer", len(imported.refused))
     summary.add("  refused as duplicates", len(imported.duplicates), "the same order was already enqueued")
     summary.add("  enqueued", imported.enqueued, _escaped(imported))
     summary.add("orders written", len(orders))
@@ -117,21 +115,21 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
     summary.add("rows lost", lost)
     summary.add_key_figure("orders written", len(orders), "Each valid order was saved exactly once.")
     summary.add_key_figure("rows lost", lost, "Every row of the file is accounted for.")
-    summary.add_key_figure("invalid rows", len(dead) + len(imported.refused), "They did not hold up the valid rows.")
+    summary.add_key_figure("invalid rows", len(dead), "They did not hold up the valid rows.")
 
     unexpected = [number for number, row in orders.items() if row not in asked.orders.get(number, ())]
     repeated = sum(asked.orders[number][row] - 1 for number, row in orders.items() if number not in unexpected)
     other = sum(kinds.total() for kinds in asked.orders.values()) - len(orders) - repeated
     duplicates = [asked.lines[line] for line in imported.duplicates if line in asked.lines]
     same = sum(orders.get(row.order_id) == row for row in duplicates)
-    summary.require("rows read", imported.read, imported.enqueued + len(imported.duplicates) + len(imported.refused))
+    summary.require("rows read", imported.read, imported.enqueued + len(imported.duplicates))
     summary.require("rows still waiting", waiting, 0)
     summary.require("rows lost", lost, 0)
     summary.require("orders that are not in the file", unexpected, [])
     summary.require("orders", sorted(orders), sorted(asked.orders))
     summary.require("runs that wrote each order", written, Counter(dict.fromkeys(orders, 1)))
     summary.require("rows with an existing order", again, repeated - same)
-    refused = len(imported.refused) + len(imported.duplicates) - same
+    refused = len(imported.duplicates) - same
     summary.require("dead letters and refused rows", len(dead) + refused, asked.broken + other)
 
 

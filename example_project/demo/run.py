@@ -47,6 +47,7 @@ class Plan:
     """The demo's options. `kill_every` is the number of seconds between kills, or None to kill only one worker."""
 
     file: Path
+    date_order: str = ""
     workers: int = 2
     kill_every: float | None = None
     chunk: int = 500
@@ -111,12 +112,12 @@ def prepare(progress: Progress) -> None:
 def enqueue(plan: Plan, progress: Progress) -> tuple[Imported, Imported]:
     """Import the file twice before the workers start. The second import should find only duplicates."""
     began = time.monotonic()
-    imported = import_file(plan.file, chunk=plan.chunk)
+    imported = import_file(plan.file, date_order=plan.date_order, chunk=plan.chunk)
     took = time.monotonic() - began
     progress.print_line(
         f"Import: {imported.enqueued:,} of the {imported.read:,} rows of {plan.file.name} in {took:.1f} s"
     )
-    again = import_file(plan.file, chunk=plan.chunk)
+    again = import_file(plan.file, date_order=plan.date_order, chunk=plan.chunk)
     progress.print_line(f"Second import of the file: {again.enqueued:,} enqueued, {len(again.duplicates):,} duplicates")
     return imported, again
 

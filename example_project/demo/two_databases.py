@@ -66,7 +66,7 @@ class Site:
 def run(plan: Plan, out: OutputWrapper) -> bool:
     """Run the demo and return whether all checks passed."""
     progress = Progress(out)
-    orders = len(expected(plan.file).orders)
+    orders = len(expected(plan.file, plan.date_order).orders)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="shop-")))
         broker = stack.enter_context(closing(Broker(folder / "nats")))
@@ -76,7 +76,8 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda site: site.manage("migrate"), (shop, warehouse)))
         progress.print_line("Databases: shop and warehouse, both temporary")
-        shop.manage("import_orders", str(plan.file), "--chunk", str(plan.chunk))
+        date_order = ["--date-order", plan.date_order] if plan.date_order else []
+        shop.manage("import_orders", str(plan.file), "--chunk", str(plan.chunk), *date_order)
         progress.print_line(f"Import: {orders:,} orders from {plan.file.name}")
 
         workers = [stack.enter_context(start_worker(site)) for site in (shop, warehouse)]

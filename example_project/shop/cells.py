@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import re
 from datetime import date
 from decimal import Decimal
@@ -17,15 +15,12 @@ PADDING_ZEROS = re.compile(r"(\.\d{2,15}?)0+(?=[eE]|$)")
 MIDNIGHT = re.compile(r"[ T](0?0:00(:00(\.0+)?)?(Z|\+00(:00)?)?|12:00(:00)?\sAM)$")
 
 UNAMBIGUOUS_FORMATS = (
-    *("%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%d.%m.%Y", "%d.%m.%y"),
+    *("%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d"),
     *("%d %b %Y", "%d %b %y", "%d-%b-%Y", "%d-%b-%y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"),
 )
-DATE_STYLES = {
-    "day first": forms.DateField(input_formats=(*UNAMBIGUOUS_FORMATS, "%d/%m/%Y", "%d/%m/%y", "%d-%m-%Y", "%d-%m-%y")),
-    "month first": forms.DateField(
-        input_formats=(*UNAMBIGUOUS_FORMATS, "%m/%d/%Y", "%m/%d/%y", "%m-%d-%Y", "%m-%d-%y")
-    ),
-    "year first": forms.DateField(input_formats=(*UNAMBIGUOUS_FORMATS, "%y-%m-%d")),
+DATE_ORDERS = {
+    "day-first": ("%d/%m/%Y", "%d/%m/%y", "%d.%m.%Y", "%d.%m.%y", "%d-%m-%Y"),
+    "month-first": ("%m/%d/%Y", "%m/%d/%y", "%m.%d.%Y", "%m.%d.%y", "%m-%d-%Y"),
 }
 
 
@@ -43,29 +38,18 @@ class AmountField(forms.DecimalField):
         return super().to_python(_plain_number(CURRENCY_SIGN.sub(r"\1", value)))
 
 
-class DayField(forms.Field):
-    """A date that is the same in every style that can read it."""
+class DayField(forms.DateField):
+    """A date. One such as `01/02/2024` needs an `order` from `DATE_ORDERS`."""
 
-    def to_python(self, value: str) -> date:
-        days = sorted(set(date_readings(value).values()))
-        if not days:
-            raise forms.ValidationError("is not a date. Write it as YYYY-MM-DD.")
-        if len(days) > 1:
-            raise forms.ValidationError(
-                f"is ambiguous: it can be {' or '.join(map(str, days))}, and the other dates in the file "
-                "do not show which. Write it as YYYY-MM-DD."
-            )
-        return days[0]
+    def __init__(self, order: str = "") -> None:
+        error = f"is not a {order} date." if order else "is not a date, or is ambiguous without --date-order."
+        super().__init__(
+            input_formats=(*DATE_ORDERS.get(order, ()), *UNAMBIGUOUS_FORMATS),
+            error_messages={"invalid": f"{error} Write it as YYYY-MM-DD."},
+        )
 
-
-@functools.lru_cache(maxsize=4096)  # Trying every format is slow, and a file repeats its dates.
-def date_readings(text: str) -> dict[str, date]:
-    """Return the date that the text means in each style that can read it."""
-    readings = {}
-    for style, field in DATE_STYLES.items():
-        with contextlib.suppress(forms.ValidationError):
-            readings[style] = field.clean(MIDNIGHT.sub("", text))
-    return readings
+    def to_python(self, value: str) -> date | None:
+        return super().to_python(MIDNIGHT.sub("", value) or value)
 
 
 def _plain_number(text: str) -> str:

@@ -37,14 +37,7 @@ def upload(request: HttpRequest) -> HttpResponse:
     form = uploads.UploadForm(request.POST, request.FILES) if request.method == "POST" else uploads.UploadForm()
     if not form.is_valid():
         return render(request, "shop/upload.html", {"form": form})
-    imported = form.start_import(owner=request.user.pk)
-    if imported.duplicates or imported.refused:  # These rows have no job, so the batch does not count them.
-        request.session[f"skipped-{imported.batch}"] = {
-            "duplicates": len(imported.duplicates),
-            "refused": len(imported.refused),
-            "reasons": imported.refused[: reports.MAX_LISTED_ROWS],
-        }
-    return redirect("import", imported.batch)
+    return redirect("import", form.start_import(owner=request.user.pk))
 
 
 @require_safe
@@ -56,13 +49,16 @@ def detail(request: HttpRequest, pk: int) -> HttpResponse:
     batch = own_import(request, pk)
     counts = batch.progress()
     invalid = reports.invalid_rows(pk).count()
+    existing = reports.existing_orders(pk)
     context = {
         "batch": batch,
         "progress": counts,
+        "imported": counts.succeeded - existing,
+        "existing": existing,
         "invalid": invalid,
         "interrupted": counts.failed - invalid,
         "errors": reports.row_errors(pk),
-        "skipped": request.session.get(f"skipped-{pk}"),
+        "duplicates": batch.properties.get("rows", counts.total) - counts.total,  # These rows have no job.
         "position": live.position(ledger),  # Read this before the orders, so that none is missed in between.
         "orders": Order.objects.order_by("-written_at")[:MAX_LISTED],
         "max_listed": MAX_LISTED,

@@ -25,10 +25,13 @@ MAX_LISTED_ROWS: Final = 100  # The most rows that one email or page lists.
 
 def report(batch: dict[str, Any]) -> EmailMessage:
     """Build the report email for an import. `batch` is the argument that batch callbacks receive."""
-    title, total, orders, failed = (batch[name] for name in ("description", "total", "succeeded", "failed"))
+    title, total, failed = (batch[name] for name in ("description", "total", "failed"))
+    existing = existing_orders(batch["id"])
+    orders = batch["succeeded"] - existing
     return EmailMessage(
-        subject=f"{title}: {orders:,} of {total:,} rows are orders" if total else f"{title}: nothing new",
-        body=f"Rows enqueued: {total:,}\nOrders: {orders:,}\nNot imported: {failed:,}\n",
+        subject=f"{title}: {orders:,} of {total:,} rows are orders" if orders else f"{title}: nothing was imported",
+        body=f"Rows enqueued: {total:,}\nNew orders: {orders:,}\n"
+        f"Orders that the shop already had: {existing:,}\nNot imported: {failed:,}\n",
         to=[TO],
         headers={"Message-ID": f"<import-{batch['id']}@shop.example.com>"},
     )
@@ -42,6 +45,12 @@ def broken_rows(batch: dict[str, Any]) -> EmailMessage:
         to=[TO],
         headers={"Message-ID": f"<broken-rows-{batch['id']}@shop.example.com>"},
     )
+
+
+def existing_orders(batch_id: int) -> int:
+    """Count the rows of an import whose order the shop already had."""
+    jobs = Archived.objects.filter(batch_id=batch_id, outcome=Archived.Outcome.SUCCEEDED)
+    return jobs.alias(value=Cast("result", JSONField())).filter(value__written=False).count()
 
 
 def invalid_rows(batch_id: int) -> QuerySet[DeadLetter]:

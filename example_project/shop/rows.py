@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
@@ -46,6 +45,9 @@ FIELDS = {
     "amount": AMOUNT,
 }
 COLUMNS = tuple(FIELDS)
+# A job sees only its own row, so the row carries what the importer knows about it under these keys.
+DATE_ORDER = "date_order"
+REFUSAL = "refusal"
 
 
 class BrokenRowError(ValueError):
@@ -73,29 +75,20 @@ class OrderRow:
         }
 
 
-def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
-    """
-    Yield (line number, row) for each row. May raise UnreadableFileError.
-
-    A job sees only its own row, so a date is rewritten as YYYY-MM-DD if the whole file settles its meaning.
-    """
-    styles = set(cells.DATE_STYLES)
-    for _, row in read_table(path, COLUMNS):
-        if readings := cells.date_readings(row.get("placed_on", "")):
-            styles &= readings.keys()
-    for line, row in read_table(path, COLUMNS):
-        days = {day for style, day in cells.date_readings(row.get("placed_on", "")).items() if style in styles}
-        if len(days) == 1:
-            row["placed_on"] = days.pop().isoformat()
-        yield line, row
+def read(path: Path, date_order: str = "") -> list[tuple[int, dict[str, Any]]]:
+    """Return (line number, row) for each row. May raise UnreadableFileError."""
+    chosen = {DATE_ORDER: date_order} if date_order else {}
+    return [(line, row | chosen) for line, row in read_table(path, COLUMNS)]
 
 
 def validate(row: dict[str, Any]) -> OrderRow:
     """Convert the row to an `OrderRow`, or raise BrokenRowError for the first invalid field."""
+    if REFUSAL in row:
+        raise BrokenRowError(row[REFUSAL])
     if row.get(EXTRA):
         raise BrokenRowError(f"has fields beyond its {len(COLUMNS)} columns: {row[EXTRA]!r:.200}")
     values = {}
-    for name, field in FIELDS.items():
+    for name, field in (FIELDS | {"placed_on": cells.DayField(row.get(DATE_ORDER, ""))}).items():
         if not row.get(name):
             raise BrokenRowError(f"{name} is missing")
         try:

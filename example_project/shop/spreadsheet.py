@@ -21,14 +21,14 @@ EXTRA = "extra"  # The key under which a row keeps fields that have no column in
 
 
 class UnreadableFileError(ValueError):
-    """The file has no usable header, or is not valid CSV."""
+    """The file has no usable header, or is not valid CSV in UTF-8."""
 
 
 def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yield (first line's number, {column: text}) for each row that is not empty. Other columns are left out."""
-    # A byte that is not UTF-8 makes its own cell invalid, and does no harm in a column that is left out.
+    # A byte that is not UTF-8 does no harm in a column that is left out.
     content = path.read_bytes().decode("utf-8-sig", errors="replace")
-    file = io.StringIO(content, newline="")  # A real file would stay open if the caller stops early.
+    file = io.StringIO(content, newline="")
     delimiter, header, header_line = _find_header(file, columns)
     reader = csv.reader(file, delimiter=delimiter, skipinitialspace=True, strict=True)
     line = header_line + 1
@@ -36,6 +36,8 @@ def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[s
         for cells in reader:
             values = [text.strip() for text in cells]
             row: dict[str, Any] = {name: text for name, text in zip(header, values, strict=False) if name in columns}
+            if "\N{REPLACEMENT CHARACTER}" in "".join(row.values()):
+                raise UnreadableFileError(f"Line {line} is not in UTF-8. Save the file as CSV UTF-8, and try again.")
             if any(values[len(header) :]):
                 row[EXTRA] = values[len(header) :]
             if any(values):

@@ -28,6 +28,7 @@ def import_until_the_invalid_row(page: Any, text: str) -> None:
     page.get_by_label("Order file").set_input_files(
         {"name": "new-orders.csv", "mimeType": "text/csv", "buffer": text.encode()}
     )
+    page.get_by_label("Day first").check()
     page.get_by_role("button", name="Import").click()
     page.wait_for_url("**/imports/*/")
     with pytest.raises(BrokenRowError):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import os
-from collections.abc import Iterator
 from datetime import date
 from decimal import Decimal
 from io import StringIO
@@ -122,7 +121,7 @@ class Importer(TestCase):
     def test_one_task_per_row_in_order(self) -> None:
         text = HEADER + "".join(f"{number},3,1997-01-18,2,29.73\n" for number in range(1, 8))
         imported = self.load(text, chunk=3)
-        assert (imported.read, imported.enqueued, imported.escaped, imported.refused) == (7, 7, [], [])
+        assert (imported.read, imported.enqueued, imported.escaped) == (7, 7, [])
         waiting = enqueued("import_order")
         assert [f'"order_id":"{number}"' in job.payload for number, job in enumerate(waiting, 1)] == [True] * 7
         assert {job.queue for job in waiting} == {"imports"}
@@ -130,28 +129,35 @@ class Importer(TestCase):
     def test_unstorable_characters_are_escaped_without_affecting_other_rows(self) -> None:
         imported = self.load(
             HEADER.encode()
-            + b"1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,29.73\n3,\xff,1997-01-18,2,29.73\n4,3,1997-01-18,2,29.73\n"
+            + b"1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,29.73\n3,x,1997-01-18,2,29.73\n4,3,1997-01-18,2,29.73\n"
         )
-        assert (imported.read, imported.enqueued, imported.escaped, imported.refused) == (4, 4, [3], [])
+        assert (imported.read, imported.enqueued, imported.escaped) == (4, 4, [3])
         payloads = [job.payload for job in enqueued("import_order")]
         assert "3\\\\x00" in payloads[1]
 
     @override_settings(PGBUS={"MAX_PAYLOAD_BYTES": 1000})
     def test_a_row_that_cannot_be_enqueued_is_refused_with_its_reason(self) -> None:
         imported = self.load(HEADER + "1,3,1997-01-18,2,29.73\n2,3,1997-01-18,2," + "9" * 2000 + "\n")
-        assert (imported.read, imported.enqueued) == (2, 1)
-        ((line, reason),) = imported.refused
-        assert line == 3
+        assert (imported.read, imported.enqueued) == (2, 2)
+        run_enqueued(queues=["imports"], raise_failures=False)
+        (reason,) = reports.row_errors(imported.batch)
+        assert reason.startswith("line 3")
         assert "MAX_PAYLOAD_BYTES" in reason
 
     def test_the_command_says_what_it_did(self) -> None:
         out = StringIO()
         call_command("import_orders", SAMPLE, stdout=out)
-        assert "409 rows read, 407 enqueued, 2 duplicates, 0 refused" in out.getvalue()
+        assert "409 rows read, 407 enqueued, 2 duplicates" in out.getvalue()
         assert "were escaped" in out.getvalue()
         assert f"batch {BatchRow.objects.get().id}: a report is mailed" in out.getvalue()
         with order_file("nonsense\n") as path, pytest.raises(CommandError, match="order_id"):
             call_command("import_orders", path)
+
+    def test_the_command_takes_the_order_of_day_and_month(self) -> None:
+        with order_file(HEADER + "1,3,1/2/2027,2,5\n") as path:
+            call_command("import_orders", path, "--date-order", "month-first", stdout=StringIO())
+        run_enqueued(queues=["imports"])
+        assert Order.objects.get().placed_on == date(2027, 1, 2)
 
     def test_the_same_file_twice_is_imported_once(self) -> None:
         text = HEADER + "1,3,1997-01-18,2,29.73\n2,3,1997-02-30,2,29.73\n1,3,1997-01-18,2,29.73\n"
@@ -172,7 +178,7 @@ class Importer(TestCase):
 
     def test_another_file_with_other_values_is_no_duplicate(self) -> None:
         self.load(HEADER + "1,3,1997-01-18,2,5\n")
-        assert self.load(HEADER + "1,3,18.01.1997,2,$5.00\n").duplicates == [2]
+        assert self.load(HEADER + "1,3,18.01.1997,2,$5.00\n", date_order="day-first").duplicates == [2]
         other = self.load(HEADER + "1,3,1997-01-18,2,6\n")
         run_enqueued(queues=["imports"], raise_failures=False)
         assert reports.row_errors(other.batch) == ["line 2: order 1 is already written with other values"]
@@ -192,15 +198,9 @@ class Importer(TestCase):
         assert {job.batch_id for job in enqueued("import_order")} == {batch.id}
         assert sum(BatchCount.objects.values_list("added", flat=True)) == imported.enqueued == 3
 
-    def test_a_file_that_cannot_be_read_to_its_end_leaves_nothing(self) -> None:
-        whole = [(2, GOOD), (3, {**GOOD, "order_id": "18"})]
-
-        def broken_off(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
-            yield from whole
-            raise OSError("the disk is gone")
-
-        with mock.patch.object(rows, "read", broken_off), pytest.raises(OSError, match="disk"):
-            self.load("", chunk=1)
+    def test_an_interrupted_import_leaves_nothing(self) -> None:
+        with pytest.raises(OSError, match="pipe"):
+            self.load(HEADER + "1,3,1997-01-18,2,5\n", on_chunk=mock.Mock(side_effect=OSError("broken pipe")))
         assert not BatchRow.objects.exists()
         assert not enqueued("import_order")
 
@@ -228,6 +228,17 @@ class Reports(TestCase):
         assert "line 3: placed_on '1997-02-30' is not a date" in broken.body
         assert "line 4: quantity '-2' is less than 1" in broken.body
 
+    def test_a_refused_line_is_mailed(self) -> None:
+        self.load(HEADER + "1,3,1997-01-18,2,5\n1,3,1997-01-18,2,6\n")
+        run_enqueued(queues=["mail"])
+        assert "line 3: order 1 has other values in line 2\n" in [letter.body for letter in mail.outbox]
+
+    def test_the_report_of_a_repeated_file_says_that_nothing_was_imported(self) -> None:
+        for _ in range(2):
+            self.load(HEADER + "1,3,1997-01-18,2,5\n")
+        run_enqueued(queues=["mail"])
+        assert ["nothing was imported" in letter.subject for letter in mail.outbox] == [False, True]
+
     def test_no_list_of_broken_rows_where_there_are_none(self) -> None:
         self.load(HEADER + "1,3,1997-01-18,2,29.73\n")
         assert len(enqueued("mail_report")) == 1
@@ -247,7 +258,7 @@ class Reports(TestCase):
             again = importing.import_file(path)
         run_enqueued(queues=["mail"])
         (report,) = mail.outbox
-        assert report.subject == "Import of orders.csv: nothing new"
+        assert report.subject == "Import of orders.csv: nothing was imported"
         assert receipts.mailed(Path("nowhere"), "import")[again.batch] == 0
 
 

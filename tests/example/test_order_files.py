@@ -1,6 +1,5 @@
 """Order files as spreadsheets and people write them."""
 
-import os
 from datetime import date
 from decimal import Decimal
 
@@ -13,10 +12,10 @@ ORDER = rows.OrderRow(order_id=17, customer_id=3, placed_on=date(2024, 6, 17), q
 
 @pytest.fixture
 def read(tmp_path):
-    def read(text, encoding="utf-8"):
+    def read(text, encoding="utf-8", order="day-first"):
         path = tmp_path / "orders.csv"
         path.write_text(text, encoding=encoding)
-        return [rows.validate(row) for _, row in rows.read(path)]
+        return [rows.validate(row) for _, row in rows.read(path, order)]
 
     return read
 
@@ -31,15 +30,15 @@ def read(tmp_path):
         'order_id, customer_id, placed_on, quantity, amount\n17, 3, "Jun 17, 2024", 2, "1,234.50"',
         f"Orders; June 2024,,,,\n\n{HEADER},,,,\n17,3,2024-06-17,2,1234.50,",
         f'{HEADER}17.0,3.0,17/06/2024,2.00,"1.234,50"',
-        f"{HEADER}17,3,6/17/2024,2,1.2345E+03",
+        f"{HEADER}17,3,17-06-2024,2,1.2345E+03",
         f"{HEADER}17,3,2024/06/17,2,1234.50",
         f"{HEADER}17,3,17 Jun 2024,2,1234.50",
         f"\ufeff{HEADER}17,3,17-Jun-24,2,$1234.50",
         f'{HEADER}17,3,"June 17, 2024",2," £1,234.50 "',
         f'{HEADER}17,3,17.06.24,2,"1\xa0234,50\xa0€"',
-        f"{HEADER}17,3,6/17/24 0:00,2,1234.5000",
+        f"{HEADER}17,3,17/6/24 0:00,2,1234.5000",
         f"{HEADER}17,3,17/06/24,2,1.234500E+03",
-        f"{HEADER}17,3,6/17/2024 12:00:00 AM,2,1'234.50",
+        f"{HEADER}17,3,17/6/2024 12:00:00 AM,2,1'234.50",
         f"{HEADER}17,3,2024-06-17 00:00:00,2,1234.50",
         f"{HEADER}17,3,2024-06-17T00:00:00.000Z,2,1234.50",
     ],
@@ -57,16 +56,17 @@ def test_a_utf16_file_is_refused_with_the_remedy(read):
         read(f"{HEADER}17,3,2024-06-17,2,1234.50", "utf-16")
 
 
-@pytest.mark.parametrize(("other", "expected"), [("17/06/2024", date(2024, 2, 1)), ("06/17/2024", date(2024, 1, 2))])
-def test_other_dates_show_whether_the_day_comes_first(read, other, expected):
-    first, _ = read(f"{HEADER}1,3,01/02/2024,2,5\n2,3,{other},2,5")
-    assert first.placed_on == expected
+@pytest.mark.parametrize("text", ["01/02/2024", "1/2/24", "01.02.2024", "1.2.24", "01-02-2024"])
+@pytest.mark.parametrize(("order", "expected"), [("day-first", date(2024, 2, 1)), ("month-first", date(2024, 1, 2))])
+def test_a_date_is_read_in_the_chosen_order(read, text, order, expected):
+    orders = read(f"{HEADER}1,3,{text},2,5\n2,3,2024-03-04,2,5", order=order)
+    assert [each.placed_on for each in orders] == [expected, date(2024, 3, 4)]
 
 
-@pytest.mark.parametrize("others", [[], ["2024-06-17"], ["17/06/2024", "06/17/2024"]])
-def test_an_ambiguous_date_is_refused_with_both_readings(read, others):
-    with pytest.raises(rows.BrokenRowError, match="2024-01-02 or 2024-02-01"):
-        read(HEADER + "".join(f"1,3,{day},2,5\n" for day in ["01/02/2024", *others]))
+@pytest.mark.parametrize("text", ["01/02/2024", "17/06/2024", "01.02.2024"])
+def test_no_order_is_assumed(read, text):
+    with pytest.raises(rows.BrokenRowError, match="--date-order"):
+        read(f"{HEADER}1,3,{text},2,5", order="")
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_an_ambiguous_date_is_refused_with_both_readings(read, others):
         "17,3,2024-06-17,2.000,5",
         "17,3,2024-06-17,2,1234,50",
         "17,3,31/06/2024,2,5",
-        "17,3,3/4/24,2,5",
+        "17,3,6/17/24,2,5",
         "17,3,24-06-17,2,5",
         "17,3,2024-06-17 23:00:00,2,5",
         "17,3,2024-06-17,$2,5",
@@ -94,12 +94,3 @@ def test_uncertain_values_are_not_guessed(read, line):
 def test_a_missing_or_repeated_column_is_named(read, header):
     with pytest.raises(spreadsheet.UnreadableFileError, match="amount"):
         read(header)
-
-
-def test_a_half_read_file_is_not_left_open(tmp_path):
-    path = tmp_path / "orders.csv"
-    path.write_text(HEADER + "17,3,2024-06-17,2,5\n" * 2)
-    open_before = len(os.listdir("/dev/fd"))
-    reading = rows.read(path)
-    next(reading)
-    assert len(os.listdir("/dev/fd")) <= open_before

@@ -6,9 +6,9 @@ import csv
 import io
 import re
 from datetime import date
-from unittest import mock
 
 import pytest
+from django.contrib.auth import get_user_model
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.core.management import call_command
 from django.urls import reverse
@@ -17,7 +17,6 @@ from shop.models import Export, Order
 
 from django_pgbus.models import Batch, DeadLetter
 from django_pgbus.testing import run_enqueued
-from tests.example.samples import order_file
 from tests.support.factories import UserFactory
 from tests.support.shop import HEADER
 
@@ -31,9 +30,9 @@ def log_in(client, name, permissions=("add_order", "view_order"), **fields):
     client.force_login(user)
 
 
-def upload(client, content, name="orders.csv"):
+def upload(client, content, name="orders.csv", **fields):
     files = {} if content is None else {"file": SimpleUploadedFile(name, content)}
-    return client.post(reverse("import-upload"), files)
+    return client.post(reverse("import-upload"), {"date_order": "day-first", **files, **fields})
 
 
 def imported(client, content, **options):
@@ -56,6 +55,7 @@ BAD_FILES = {
     "binary": (bytes(range(256)) * 8, "unreadable"),
     "UTF-32": ((HEADER + ROW).encode("utf-32"), "unreadable"),
     "UTF-16 without a byte order mark": ((HEADER + ROW).encode("utf-16-le"), "unreadable"),
+    "Windows-1252": ((HEADER + ROW.replace("9.90", "9.90 €") * 2).encode("cp1252"), "unreadable"),
     "an open quotation mark": ((HEADER + ROW + '"' + ROW).encode(), "unreadable"),
     "too large": (HEADER.encode().ljust(uploads.MAX_MEGABYTES * 2**20 + 1), "size"),
     "too many rows": ((HEADER + "1\n" * (uploads.MAX_ROWS + 1)).encode(), "rows"),
@@ -79,15 +79,40 @@ def test_each_sample_has_new_orders(client, monkeypatch):
         assert Order.objects.count() == expected
 
 
-@pytest.mark.parametrize("today", [date(2026, 3, 4), date(2027, 1, 1), date(2030, 3, 20), date(2035, 5, 6)])
-@pytest.mark.parametrize("local_format", ["%m/%d/%Y", "%d/%m/%Y", "%m/%d/%y", "%d.%m.%y", "%d-%m-%y", "%y-%m-%d"])
-def test_the_sample_keeps_its_dates_when_a_spreadsheet_saves_it(monkeypatch, today, local_format):
-    monkeypatch.setattr(uploads, "SAMPLE_ROWS", 1)
-    with mock.patch("django.utils.timezone.localdate", return_value=today):
-        sample = uploads.sample()
-    day = date.fromisoformat(re.search(r"\d+-\d+-\d+", sample)[0])
-    with order_file(sample.replace(str(day), day.strftime(local_format))) as path:
-        assert [rows.validate(row).placed_on for _, row in rows.read(path)] == [day]
+def test_the_uploader_must_choose_the_order_of_day_and_month(client):
+    assert list(upload(client, (HEADER + ROW).encode(), date_order="").context["form"].errors) == ["date_order"]
+
+
+def test_a_typo_does_not_change_how_other_dates_are_read(client):
+    page = imported(client, f"{HEADER}1,3,1/2/2027,2,5\n2,3,13/7/2027,2,5\n".encode(), date_order="month-first")
+    assert Order.objects.get().placed_on == date(2027, 1, 2)
+    (error,) = page.context["errors"]
+    assert "'13/7/2027' is not a month-first date" in error
+
+
+def test_a_file_that_is_being_imported_leads_to_its_import(client):
+    first, second = (upload(client, (HEADER + ROW).encode()).url for _ in range(2))
+    assert first == second
+    assert Batch.objects.count() == 1
+
+
+def form_id(client):
+    return re.search('name="form_id" value="(.+?)"', client.get(reverse("import-upload")).text)[1]
+
+
+def test_a_double_click_starts_one_import_even_if_it_finishes_in_between(client):
+    form = form_id(client)
+    for _ in range(2):
+        assert imported(client, (HEADER + ROW).encode(), form_id=form).context["imported"] == 1
+    assert Batch.objects.count() == 1
+    imported(client, (HEADER + ROW.replace("17,", "18,", 1)).encode(), form_id=form)  # After the browser's Back button.
+    assert Order.objects.count() == 2
+
+
+def test_a_finished_file_imports_nothing_again(client):
+    first, second = (imported(client, (HEADER + ROW).encode(), form_id=form_id(client)) for _ in range(2))
+    assert "Rows imported: 1" in first.text
+    assert "Nothing was imported" in second.text
 
 
 def test_an_export_right_after_the_import_has_all_its_orders(client, monkeypatch):
@@ -106,9 +131,12 @@ def test_an_export_right_after_the_import_has_all_its_orders(client, monkeypatch
 
 
 def test_a_repeated_order_number_with_other_values_is_listed_with_both_lines(client):
-    page = imported(client, (HEADER + ROW + ROW.replace("9.90", "1.00")).encode())
+    address = imported(client, (HEADER + ROW + ROW.replace("9.90", "1.00")).encode()).request["PATH_INFO"]
+    client.logout()
+    client.force_login(get_user_model().objects.get())
+    page = client.get(address)
     assert re.search("line 3: order 17 .* line 2", page.text)
-    assert page.context["skipped"]["duplicates"] == 0
+    assert page.context["duplicates"] == 0
     assert str(Order.objects.get().amount) == "9.90"
 
 
@@ -137,11 +165,12 @@ def test_a_row_that_contradicts_a_saved_order_is_listed_as_invalid(client):
     assert error.startswith("line 2")
 
 
-def test_rows_without_a_job_are_still_shown_after_a_reload(client, settings):
+def test_duplicate_and_oversized_rows_are_still_shown_after_a_reload(client, settings):
     settings.PGBUS = {"MAX_PAYLOAD_BYTES": 1000}
     address = upload(client, (HEADER + ROW + ROW + "9" * 2000).encode()).url
+    run_enqueued(["imports"], raise_failures=False)
     for page in (client.get(address), client.get(address)):
-        assert page.context["skipped"]["duplicates"] == 1
+        assert page.context["duplicates"] == 1
         assert "MAX_PAYLOAD_BYTES" in page.text
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from shop.cells import DATE_ORDERS
 from shop.management.commands.import_orders import positive
 from shop.spreadsheet import UnreadableFileError
 
@@ -32,6 +33,7 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the arguments."""
         parser.add_argument("--file", type=Path, default=SAMPLE, help=f"Order file (default: {SAMPLE.name}).")
+        parser.add_argument("--date-order", choices=DATE_ORDERS, default="", help="How to read dates like 01/02/2024.")
         parser.add_argument("--workers", type=positive, default=2, help="Number of workers to start (default: 2).")
         parser.add_argument("--chunk", type=positive, default=500, help="Rows to enqueue per call (default: 500).")
         parser.add_argument(

@@ -7,6 +7,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from shop.cells import DATE_ORDERS
 from shop.importing import Imported, import_file
 from shop.rows import COLUMNS
 from shop.spreadsheet import UnreadableFileError
@@ -21,25 +22,24 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the arguments."""
         parser.add_argument("file", type=Path, metavar="FILE")
+        parser.add_argument("--date-order", choices=DATE_ORDERS, default="", help="How to read dates like 01/02/2024.")
         parser.add_argument("--chunk", type=positive, default=500, help="Rows to enqueue per call (default: 500).")
 
-    def handle(self, *, file: Path, chunk: int, **options: Any) -> None:
-        """Import the file and print the rows that were escaped or rejected."""
+    def handle(self, *, file: Path, date_order: str, chunk: int, **options: Any) -> None:
+        """Import the file and print the rows that were escaped."""
+        on_chunk = self._print_counts if options["verbosity"] > 1 else None
         try:
-            imported = import_file(file, chunk=chunk, on_chunk=self._print_counts if options["verbosity"] > 1 else None)
+            imported = import_file(file, date_order=date_order, chunk=chunk, on_chunk=on_chunk)
         except (OSError, UnreadableFileError) as error:
             raise CommandError(str(error)) from error
         for line in imported.escaped:
             self.stdout.write(f"line {line}: characters that PostgreSQL cannot store were escaped")
-        for line, reason in imported.refused:
-            self.stdout.write(self.style.WARNING(f"line {line} refused: {reason}"))
         self._print_counts(imported)
         self.stdout.write(f"batch {imported.batch}: a report is mailed when all of these rows have been processed")
 
     def _print_counts(self, imported: Imported) -> None:
         self.stdout.write(
-            f"{imported.read} rows read, {imported.enqueued} enqueued, {len(imported.duplicates)} duplicates, "
-            f"{len(imported.refused)} refused"
+            f"{imported.read} rows read, {imported.enqueued} enqueued, {len(imported.duplicates)} duplicates"
         )
 
 
