@@ -23,6 +23,11 @@ def was_dropped(note: str) -> bool:
     return note.endswith(parked_sql.DUPLICATE_NOTE_END)
 
 
+def was_replaced(note: str) -> bool:
+    """Return whether a newer call with the same key has replaced the job."""
+    return named_job(note) is not None and not was_dropped(note)
+
+
 def named_job(note: str) -> int | None:
     """Return the id of the job that held the key or replaced the job, if the note names it."""
     match = re.match(_NAMES_JOB, note)

@@ -56,7 +56,14 @@ def last_traceback(job: ListedJob, contents: Contents) -> str:
 def _row_values(job: ListedJob, contents: Contents) -> list[Any]:
     exception = exception_class(job.exception)
     message = message_in(last_traceback(job, contents), exception)
-    return [*(getattr(job, name) for name in JOB_ATTRIBUTES), contents.preview, exception, message]
+    values = {name: getattr(job, name) for name in JOB_ATTRIBUTES} | {"reason": _reason(job)}
+    return [*values.values(), contents.preview, exception, message]
+
+
+def _reason(job: ListedJob) -> str:
+    """Return "cancelled" or "expired" as the list and its `reason` filter do, or else the stored reason."""
+    reason = stats.discard_reason(job.state, job.reason)
+    return job.reason if reason is None or reason == "other" else reason
 
 
 def _csv_line(values: Iterable[Any]) -> str:

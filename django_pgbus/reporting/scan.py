@@ -34,9 +34,10 @@ from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import errors, external, scan_sql
 from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.masking import Code, Codes
-from django_pgbus.reporting.search_text import Matcher
+from django_pgbus.reporting.masking import Code
+from django_pgbus.reporting.search_text import Matcher, is_debounced
 from django_pgbus.reporting.task_names import stored_names
+from django_pgbus.tasks import tenant_keys
 
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
@@ -308,24 +309,33 @@ class Scan:
             named_key=matcher.key if matcher and matcher.is_encrypted_key else None,  # Any other key may be a guess.
             limit=limit,
             max_bytes=MAX_FETCHED_BYTES,  # The result ends early once its payloads and errors add up to this.
-            **_where_patterns_apply(matcher.codes if matcher else Codes()),
+            **_where_patterns_apply(matcher),
             **id_params,
         )
 
 
-def _where_patterns_apply(codes: Codes) -> dict[str, list[str]]:
+def _where_patterns_apply(matcher: Matcher | None) -> dict[str, list[str]]:
     """
-    Tell PostgreSQL for which tasks and handlers it may rule out jobs by the text. `codes` are those that the scan has met.
+    Tell PostgreSQL for which tasks and handlers it may rule out jobs by the text, among those that the scan has met.
 
     It must never search a secret. So it searches the whole job if the code has none (`plain`), and only names and exception
     classes if the code cannot be imported (`hidden`). It returns every other job, for Python to mask and then search.
     """
-    plain = {key: code for key, code in codes.items() if code.declares_no_secrets and not code.is_payload_forbidden}
+    if matcher is None:
+        return {"plain": [], "parameters": [], "debounce_keys": [], "hidden": []}
+    plain = {key: code for key, code in matcher.codes.items() if _is_plain(code)}
     return {
         "plain": list(plain),
         "parameters": [_names_missing_from_row(code) for code in plain.values()],
-        "hidden": [key for key, code in codes.items() if not code.importable],
+        "debounce_keys": [key for key in map(matcher.debounce_key, plain.values()) if key],
+        "hidden": [key for key, code in matcher.codes.items() if not code.importable],
     }
+
+
+def _is_plain(code: Code) -> bool:
+    if is_debounced(code) and tenant_keys.middleware_name():  # The hash of the text differs for each job's tenant.
+        return False
+    return code.declares_no_secrets and not code.is_payload_forbidden
 
 
 def _names_missing_from_row(code: Code) -> str:

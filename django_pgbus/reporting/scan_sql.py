@@ -254,7 +254,8 @@ _SEARCHED_MESSAGE_KEYS = """
 #
 # A job passes unchecked, so that Python decides, if:
 #   - its JSON has \u escapes, which the patterns would miss and which can make the JSON operators fail,
-#   - it was enqueued with a `sensitive` option of its own, or
+#   - it was enqueued with a `sensitive` option of its own,
+#   - it has one of the `debounce_keys`, which are the hashes of the text for the debounced tasks, or
 #   - its payload has a key that is named like a credential (`QUOTED_NAME_PATTERN`).
 #
 # A payload does not name its positional arguments, so the code's `parameters` ("order_id= user= ") are searched as well.
@@ -262,6 +263,7 @@ _JOB_WITHOUT_SECRETS_MAY_CONTAIN_TEXT = rf"""
     CASE
         WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
              OR strpos(job.payload::text, '"sensitive":') > 0
+             OR job.constraints::text ~ ANY (%(debounce_keys)s::text[])
              OR job.payload::text ~* '{QUOTED_NAME_PATTERN}' THEN true
         ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
                     (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],

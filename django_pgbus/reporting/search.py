@@ -7,7 +7,7 @@ below which to continue.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -44,7 +44,7 @@ class Found:
     scanned: how many jobs this call read. If the page is full, some of them may be beyond the cursor.
     covered_to: when the oldest searched job was enqueued; None if the search is complete.
     event: the event whose id is the search text, if any. If the first page is cut short, it ends with the jobs of that
-        event that the scan has not reached. A later page lists them again.
+        event that the scan has not reached. A later page lists them again, unless they are passed as `listed`.
     """
 
     jobs: Sequence[ListedJob]
@@ -55,12 +55,19 @@ class Found:
 
 
 def find(
-    filter: JobFilter, *, cursor: str = "", limit: int = 50, seconds: float = 1.5, steps: int | None = None
+    filter: JobFilter,
+    *,
+    cursor: str = "",
+    limit: int = 50,
+    seconds: float = 1.5,
+    steps: int | None = None,
+    listed: Collection[int] = (),
 ) -> Found:
     """
     Return up to `limit` matching jobs. Raises ValueError for bad input.
 
-    The search stops after about `seconds`, or after `steps` steps of at most five queries each.
+    The search stops after about `seconds`, or after `steps` steps of at most five queries each. It leaves out the ids in
+    `listed`, which an earlier page has shown ahead of the scan.
     """
     if isinstance(limit, bool) or not isinstance(limit, int) or not 1 <= limit <= MAX_LIMIT:
         raise ValueError(f"limit must be an integer from 1 to {MAX_LIMIT:,}, got {short_repr(limit)}.")
@@ -78,13 +85,12 @@ def find(
     room = limit - len(leading_ids)
 
     max_matches = room + 1  # One more match than fits tells whether there is a next page.
-    if typed_id is not None:
-        max_matches += 1  # The scan may return the job that is left out.
-    ids = [id for id in scan.run(max_matches, seconds, steps) if id != typed_id]
+    left_out = {*listed} if typed_id is None else {*listed, typed_id}  # The scan may return these as well.
+    ids = [id for id in scan.run(max_matches + len(left_out), seconds, steps) if id not in left_out]
     has_more_matches = len(ids) > room
     if is_first_page and len(ids) < room and not scan.complete:
         # The time ran out. If the text is an event's id, an index still finds that event's older jobs.
-        ids += [id for id in scan.event_matches(room) if id != typed_id]
+        ids += [id for id in scan.event_matches(room) if id not in left_out]
     ids = ids[:room]
     jobs = _read_jobs(leading_ids + ids, scan)
 

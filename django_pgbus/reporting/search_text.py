@@ -17,6 +17,7 @@ from uuid import UUID
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.formats.document import external_id_in
 from django_pgbus.jobs import constraints
+from django_pgbus.limits.debounce.policy import BoundDebounce, hashed_key
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_unstorable
 from django_pgbus.reporting.job.steps import step_secrets
@@ -29,10 +30,11 @@ from django_pgbus.reporting.masking import (
     masked_payload,
     stored_attempts,
 )
-from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks import secret_keys, tenant_keys
 from django_pgbus.tasks.masking import MASK, has_injected_arguments
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.tasks.rules import merging_rule
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
 
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
@@ -76,6 +78,7 @@ class Matcher:
         self.key = secret_keys.resolve(text)
         self.is_encrypted_key = self.key != text
         self.codes = Codes()
+        self._text = text
         self._whole = _Term(text)
 
         # Copied JSON, such as `"id": 42, "user": "ann"`, is compared pair by pair, and not split at its spaces.
@@ -100,7 +103,7 @@ class Matcher:
         if job.id == self.id:
             return True
         code = self.codes.of(job.task, job.topic, job.event_id)
-        if self._is_key_of(job, code):
+        if self._is_key_of(job, code) or self._is_debounce_key_of(job, code):
             return True
         parts = list(_searchable_parts(job, code))
         if self._whole.is_in(parts):
@@ -116,6 +119,27 @@ class Matcher:
             return True
         payload = masked_payload(code, job.payload)  # None if the secrets are unknown
         return payload is not None and MASK not in masked_key(job_constraints.name_of(self.key), payload.secrets)
+
+    def debounce_key(self, code: Code) -> str:
+        """Return the hash that a job of this code stores if the text is its debounce key, or "" if it is not debounced."""
+        return hashed_key(code.imported, self._text) if is_debounced(code) else ""
+
+    def _is_debounce_key_of(self, job: Any, code: Code) -> bool:
+        """Return whether the text is the job's whole debounce key, with or without its tenant, and contains no secret."""
+        rule = constraints.parse_or_empty(job.constraints).get(BoundDebounce) if is_debounced(code) else None
+        if rule is None:
+            return False
+        with tenant_keys.of_job(job.payload):
+            keys = {self._text, tenant_keys.prefixed(self._text)}
+        if not any(hashed_key(code.imported, key) == rule.key for key in keys):
+            return False
+        payload = masked_payload(code, job.payload)  # None if the secrets are unknown
+        return payload is not None and masked_key(self._text, payload.secrets) == self._text
+
+
+def is_debounced(code: Code) -> bool:
+    """Return whether the code is a task that declares `debounce`."""
+    return code.kind == "task" and merging_rule(code.imported) is not None
 
 
 def _words_longest_first(text: str) -> list[str]:

@@ -11,11 +11,12 @@ from django.db import OperationalError, connection
 from django.test import AsyncClient
 from django.urls import reverse
 
+from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.models import DeadLetter
 from django_pgbus.reporting import export, search
 from django_pgbus.reporting.filters import JobFilter
 from tests.support import rows
-from tests.support.factories import DeadLetterFactory, MessageFactory
+from tests.support.factories import ArchivedFactory, DeadLetterFactory, MessageFactory
 from tests.support.terminal import pgbus
 
 pytestmark = pytest.mark.django_db
@@ -71,6 +72,20 @@ def test_secrets_formulas_and_control_characters_are_made_harmless():
     assert {(line["queue"], line["priority"]) for line in lines} == {("' =q\\r\\n", "-1")}
     assert "hunter2" not in text
     assert text.replace("\r\n", "").isprintable()
+
+
+@pytest.mark.parametrize(
+    ("outcome", "note", "reason"),
+    [
+        ("discarded", "", "cancelled"),
+        ("discarded", EXPIRED, "expired"),
+        ("discarded", "Replaced by job 7.", "Replaced by job 7."),
+        ("succeeded", "", ""),
+    ],
+)
+def test_a_discarded_job_is_exported_with_its_reason(outcome, note, reason, admin_client):
+    ArchivedFactory(outcome=outcome, note=note)
+    assert [(line["state"], line["reason"]) for line in download(admin_client, state=outcome)] == [(outcome, reason)]
 
 
 def test_the_download_has_the_jobs_of_the_list(places, admin_client):

@@ -62,6 +62,7 @@ def test_a_worker_is_a_problem_for_its_first_five_minutes() -> None:
     killed(4)
     assert codes() == {"unresponsive_workers"}
     assert not health_report().notes
+    assert "ends five minutes after the last heartbeat" in health_report().problems[0].action
 
 
 @pytest.mark.parametrize("work", ["job", "range", "retry entry"])

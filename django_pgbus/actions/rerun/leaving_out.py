@@ -23,10 +23,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs import HarmlessReason, Outcome, Terms
 from django_pgbus.actions.rerun.ancestors import calls_of, descendant_ids, finished_ancestors
-from django_pgbus.actions.rerun.one_job import why_not_repeatable
+from django_pgbus.actions.rerun.one_job import has_run, why_not_repeatable
 from django_pgbus.events import reruns
 from django_pgbus.jobs import operations, stats
-from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.reporting import duplicates
 from django_pgbus.reporting.job_status import Text
@@ -34,6 +33,7 @@ from django_pgbus.tasks import reruns as task_reruns
 from django_pgbus.utils.timezones import aware
 
 NEVER_RAN: Final = HarmlessReason(_("it never ran"))
+SUPERSEDED: Final = HarmlessReason(_("a newer call has superseded it"))
 SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))
 SAME_CALL: Final = HarmlessReason(_("another rerun makes the same call"))
 CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow or of its batch's creator creates it again"))
@@ -49,8 +49,10 @@ def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator
     for job in stats.finished_jobs(ids):
         # A selection may include jobs that never ran, such as cancelled or expired ones, and must not start them. An
         # operator who chose such a job on purpose may run it.
-        if terms.bulk and not _has_run(job):
+        if terms.bulk and not has_run(job):
             yield NEVER_RAN, [job.id]
+        elif terms.bulk and duplicates.was_replaced(job.reason):  # It has failed before, or has inherited errors.
+            yield SUPERSEDED, [job.id]
         elif job.ended_at and aware(job.ended_at) > aware(terms.asked_at):
             yield gettext("it finished after the confirmation was shown"), [job.id]
         elif job.id in successor_by_id:
@@ -80,16 +82,6 @@ def leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator
     if task_jobs:
         covered_calls = _covered_calls(task_jobs, kept, terms)
         yield SAME_CALL, _duplicate_ids(task_jobs, task_reruns.call_of, covered_calls)
-
-
-def _has_run(job: JobDetails) -> bool:
-    """Return whether a finished job's task or handler was ever called."""
-    if job.state == "succeeded" or job.errors:
-        return True
-    # A worker claims some jobs only to find that they are duplicates or have expired.
-    if job.state == "skipped" or job.reason == EXPIRED or duplicates.was_dropped(job.reason):
-        return False
-    return job.attempts > 0
 
 
 def _created_again(

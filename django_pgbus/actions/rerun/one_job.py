@@ -29,9 +29,9 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode
 from django_pgbus.jobs import operations, stats
-from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.reporting import external
+from django_pgbus.reporting import duplicates, external
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import create, redriving
@@ -87,10 +87,8 @@ class Rerun(Action):
         return Confirmation(
             title=title,
             situation=f"{escaped(job.task)}({JobView(job).preview})",
-            warning=_(
-                "This enqueues a new job with the same arguments, so its effects will happen again. A workflow repeats "
-                "all its steps. The new job belongs to no batch or parent job."
-            ),
+            warning=_warning_for_call(job),
+            highlights_warning=duplicates.was_replaced(job.reason),
             button=self.label,
         )
 
@@ -117,6 +115,36 @@ class Rerun(Action):
             log(apps.get_model("pgbus", "Archived")(id=job.id, task=job.task), text)
         create.announce(copy.to_announce)
         return Result(text, notes=[_COMPLETED_BEFORE] if copy.repeats_event else [], document=params)
+
+
+def _warning_for_call(job: JobDetails) -> str:
+    """Return what a copy of a task's job will do, which depends on how the job has ended."""
+    if duplicates.was_replaced(job.reason):
+        return gettext(
+            "Job %(id)s was superseded by job %(newer)s, a newer call with the same key. The new job runs the old "
+            "arguments, and may undo the newer job's work."
+        ) % {"id": job.id, "newer": duplicates.replacement(job.reason)}
+    if job.state != "succeeded" and job.delivery == 0:  # No worker has claimed it. Any errors are inherited.
+        return gettext("This job never ran. The new job has the same arguments, and belongs to no batch or parent job.")
+    if not has_run(job):  # A claim that used no attempt may have been dropped, or have ended in a snooze or a sleep.
+        return gettext(
+            "This job did not finish, and may never have started. The new job has the same arguments and starts from "
+            "the beginning, so a workflow repeats any completed steps. It belongs to no batch or parent job."
+        )
+    return gettext(
+        "This enqueues a new job with the same arguments, so its effects will happen again. A workflow repeats "
+        "all its steps. The new job belongs to no batch or parent job."
+    )
+
+
+def has_run(job: JobDetails) -> bool:
+    """Return whether a finished job's task or handler was ever called."""
+    if job.state == "succeeded" or job.errors:
+        return True
+    # A worker claims some jobs only to find that they are duplicates or have expired.
+    if job.state == "skipped" or job.reason == EXPIRED or duplicates.was_dropped(job.reason):
+        return False
+    return job.attempts > 0
 
 
 class Copy(NamedTuple):

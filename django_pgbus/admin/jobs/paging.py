@@ -4,12 +4,13 @@ Read one page of the job list, in one of three ways.
 - Without a search, the newest jobs are loaded by id. The next page is `?below=ID`.
 - If an index serves the search, as for `?state=dead`, its jobs come in a more useful order. The next page is `?p=2`.
 - Any other search scans the jobs, newest first, until the page is full or its time is up. The next page is `?cursor=ID`.
+  Its first page may also show older jobs that an index has found. `&listed=ID,ID` keeps later pages from repeating them.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, Final, TypedDict
@@ -29,6 +30,7 @@ from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.job_list import count_matches, load_jobs, ordered_ids
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import Found, find
+from django_pgbus.tasks.results import parsed_id
 
 TABLE_LABELS: Final[dict[str, Text]] = {
     stats.MESSAGES: _("ready and running jobs"),
@@ -40,6 +42,7 @@ PER_PAGE: Final = 50
 PER_TABLE_TIMEOUT_MS: Final = 1_000
 MIN_SCAN_SECONDS: Final = 0.2  # A scan gets this long even if the page's deadline has passed.
 SCAN_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
+MAX_LISTED_AHEAD: Final = 4 * PER_PAGE  # the jobs of an event, and those that hold or wait for a key
 COUNT_SECONDS: Final = 0.15  # The list counts matches only briefly, and shows "N+" if that is not enough.
 
 
@@ -122,11 +125,13 @@ def ordered_page(search: JobSearch, filter: JobFilter, page_number: int) -> JobP
     return page
 
 
-def scanned_page(search: JobSearch, filter: JobFilter, cursor: str, deadline: float) -> JobPage:
+def scanned_page(
+    search: JobSearch, filter: JobFilter, cursor: str, listed: Collection[int], deadline: float
+) -> JobPage:
     """Return the page of matches that starts at `cursor`, which is empty for the first. `deadline` is a monotonic time."""
     seconds = max(deadline - monotonic(), MIN_SCAN_SECONDS)
     try:
-        scan = find(filter, cursor=cursor, limit=PER_PAGE, seconds=seconds, steps=SCAN_STEPS)
+        scan = find(filter, cursor=cursor, limit=PER_PAGE, seconds=seconds, steps=SCAN_STEPS, listed=listed)
     except ValueError as error:  # The cursor is malformed.
         raise InvalidSearchError(gettext("The link to this page is not valid. Search again.")) from error
 
@@ -152,6 +157,18 @@ def scanned_page(search: JobSearch, filter: JobFilter, cursor: str, deadline: fl
         seconds_left = max(deadline - monotonic(), 0)
         page.total_matches = count_matches(filter, min(seconds_left, COUNT_SECONDS), at_least=len(scan.jobs))
     return page
+
+
+def listed_ids(parameter: str) -> set[int]:
+    """Return the ids in the parameter `listed`, ignoring whatever is not an id."""
+    return {id for id in map(parsed_id, parameter.split(",")[:MAX_LISTED_AHEAD]) if id is not None}
+
+
+def pass_on_listed(page: JobPage, listed: Collection[int]) -> None:
+    """Tell the next page which jobs this page or, with `listed`, earlier ones have shown ahead of the scan."""
+    cursor = int(page.next_parameters.get("cursor", 0))
+    if ids := sorted(id for id in {*listed, *(job.id for job in page.jobs)} if id < cursor):
+        page.next_parameters["listed"] = ",".join(map(str, ids))
 
 
 def _coverage_text(scan: Found) -> str:

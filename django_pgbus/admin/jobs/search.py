@@ -53,7 +53,7 @@ FILTER_LABELS: Final[dict[str, Text]] = {
 }
 ALLOWED_PARAMETERS: Final = {
     *FILTER_LABELS,
-    *("outcome", "below", "cursor", "p", "export"),
+    *("outcome", "below", "cursor", "listed", "p", "export"),
     *("o", "e", "all", "_facets", "_popup", "_to_field", "_changelist_filters"),  # Django's, which are ignored
 }
 # The parameters of the former list of ready and running jobs, whose URL now serves the list of all jobs.

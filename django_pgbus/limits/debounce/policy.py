@@ -87,13 +87,8 @@ class Debounce(Rule):
         return None
 
     def scoped_key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-        """
-        Return the hash of the task's first path (before any rename) and a call's key.
-
-        With the path, one task cannot replace the job of another. With the hash, a key may contain sensitive arguments.
-        """
-        key = f"{default_keys.of(task)}\x00{Rule.scoped_key_of(self, task, args, kwargs)}"
-        return f"pgbus-debounce:{hashlib.sha256(key.encode()).hexdigest()[:32]}"
+        """Return the key of a call as it is stored."""
+        return hashed_key(task, Rule.scoped_key_of(self, task, args, kwargs))
 
     def bind(self, key: str, name: str) -> BoundDebounce:
         """Return the rule to store with any job of the task. A debounced call also needs `with_times()`."""
@@ -143,6 +138,16 @@ class BoundDebounce(Bound):
     def due_in(self) -> float:
         """Return how many seconds after its enqueue a debounced call is due."""
         return min((time for time in (self.wait, self.at_most) if time is not None), default=0.0)
+
+
+def hashed_key(task: AnyTask, scoped_key: str) -> str:
+    """
+    Return the hash of the task's first path (before any rename) and a call's key, which includes its tenant's prefix.
+
+    With the path, one task cannot replace the job of another. With the hash, a key may contain sensitive arguments.
+    """
+    key = f"{default_keys.of(task)}\x00{scoped_key}"
+    return f"pgbus-debounce:{hashlib.sha256(key.encode()).hexdigest()[:32]}"
 
 
 def as_timedelta(duration: float | timedelta) -> timedelta:

@@ -54,11 +54,16 @@ def _heartbeat_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
         "%(number)s workers are unresponsive (last heartbeat %(age)s ago).",
         len(unresponsive),
     ) % {"number": formatting.number(len(unresponsive)), "age": _age_of_last_heartbeat(unresponsive)}
+    check = gettext("Check whether the process was killed, hangs or lost its database connection.")
+    ending = gettext(
+        "A restarted process is a new worker. This warning ends five minutes after the last heartbeat, once the old "
+        "worker holds no work."
+    )
     yield Problem.about(
         [worker.label for worker in unresponsive],
         code="unresponsive_workers",
         cause=cause,
-        action=gettext("Check whether the process was killed, hangs or lost its database connection."),
+        action=f"{check} {ending}",
         page="worker",
     )
 
