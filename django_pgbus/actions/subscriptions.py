@@ -40,7 +40,7 @@ class Unbind(Action):
     def ask(self, subscription: Subscription) -> Confirmation:
         """Say what becomes of the handler's jobs, and that a subscription that is still in the code comes back."""
         params = _text_params(subscription)
-        missing_code = missing_code_warning(subscription.handler)
+        missing_code = missing_code_warning(subscription.handler, subscription.pattern)
         return Confirmation(
             title=gettext("Unbind %(handler)s from %(pattern)s?") % params,
             warning=missing_code
@@ -65,24 +65,44 @@ class Unbind(Action):
 
         if not log.change(subscription, unbind, text):
             raise RefusedError(self.not_found_message)
+        if patterns := _other_patterns(subscription.handler, subscription.pattern):
+            text = gettext("Handler %(handler)s was unbound from %(pattern)s. It stays subscribed to %(patterns)s.")
+            return Result(text % {**params, "patterns": patterns})
         return Result(gettext("Handler %(handler)s was unbound from %(pattern)s.") % params)
 
 
 UNBIND: Final = Unbind()
 
 
-def missing_code_warning(handler: str) -> str:
-    """Return what becomes of the jobs of a handler that neither this process nor a worker has, or "" if one has it."""
+def missing_code_warning(handler: str, pattern: str | None) -> str:
+    """
+    Return what becomes of the jobs of a handler that neither this process nor a worker has, or "" if one has it.
+
+    The handler is being unbound from `pattern`, or from all patterns if that is None.
+    """
     if not subscriptions.unknown([handler]):
         return ""
     workers = [worker.id for worker in read_snapshot().workers if worker.takes_jobs]
     if not stats.missing_handlers([handler], workers):
         return ""
+    command = f"pgbus cancel --task {shlex.quote(formatting.printable(handler))}"
+    if pattern is not None and (patterns := _other_patterns(handler, pattern)):
+        return gettext(
+            "Neither this server nor any running worker has this handler. It stays subscribed to %(patterns)s, so "
+            "new events still create jobs for it. Unless a worker with the handler starts, its jobs never run and "
+            "become dead letters. To cancel them, unbind every pattern and run “%(command)s”."
+        ) % {"patterns": patterns, "command": command}
     return gettext(
         "Neither this server nor any running worker has this handler. Once it is unbound, new events create no jobs "
         "for it, but its existing jobs remain. Unless a worker with the handler starts, they never run and become "
         "dead letters. To cancel them, run “%(command)s”."
-    ) % {"command": f"pgbus cancel --task {shlex.quote(formatting.printable(handler))}"}
+    ) % {"command": command}
+
+
+def _other_patterns(handler: str, pattern: str) -> str:
+    """Return the handler's patterns besides this one, as in "“orders.*”, “users.#”", or "" if it has none."""
+    patterns = [row.pattern for row in subscriptions.stored() if row.handler == handler and row.pattern != pattern]
+    return ", ".join(f"“{formatting.printable(other)}”" for other in patterns)
 
 
 def _text_params(subscription: Subscription) -> dict[str, str]:

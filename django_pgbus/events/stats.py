@@ -17,7 +17,7 @@ from uuid import UUID
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
 from django_pgbus.events.handlers import handlers as declared_handlers
-from django_pgbus.events.processed_events import without_digest
+from django_pgbus.events.processed_events import handler_and_topic
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -117,6 +117,11 @@ def counts() -> Counts:
 
 def pending(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
+    return pending_of_each_table(text, most)[:most]
+
+
+def pending_of_each_table(text: str, most: int) -> list[Copy]:
+    """Like `pending()`, but return up to `most` jobs of each table, so that a caller can leave tables out."""
     return [Copy(**row._asdict()) for row in stats_sql.PENDING.rows(**_search(text), most=most)]
 
 
@@ -173,7 +178,7 @@ def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[Subscri
 
     `text` selects the subscriptions whose pattern or handler path contains it, or whose pattern matches it as a topic.
     """
-    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, named=_named_handlers(text), reach=MAX_SEARCHED_ROWS, most=most)
+    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, named=named_handlers(text), reach=MAX_SEARCHED_ROWS, most=most)
     return [SubscriptionStats(**row._asdict()) for row in rows]
 
 
@@ -223,11 +228,12 @@ class ClaimStats:
     An event claim: the record that a handler is handling, or has handled, an event. `message_id` is its job's id.
 
     For a pending claim, `processed_at` is the last heartbeat, `leased_until` is the end of the lease, and `silent` is True
-    if that lease has expired.
+    if that lease has expired. `topic` is None if neither the claim nor its running job has one.
     """
 
     event_id: UUID
     handler: str
+    topic: str | None
     message_id: int
     delivery: int
     claimed_at: datetime
@@ -295,10 +301,10 @@ def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
 
 
 def _search(text: str) -> dict[str, Any]:
-    return {"text": text.lower(), "named": _named_handlers(text), "reach": MAX_SEARCHED_ROWS}
+    return {"text": text.lower(), "named": named_handlers(text), "reach": MAX_SEARCHED_ROWS}
 
 
-def _named_handlers(text: str) -> list[str]:
+def named_handlers(text: str) -> list[str]:
     """Return the names of the handlers that have one, and whose dotted path contains `text`."""
     if not text:
         return []
@@ -308,7 +314,11 @@ def _named_handlers(text: str) -> list[str]:
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:
-    return [ClaimStats(**row._asdict() | {"handler": without_digest(row.handler)}) for row in rows]
+    claims = []
+    for row in rows:
+        handler, topic = handler_and_topic(row.handler)
+        claims.append(ClaimStats(**row._asdict() | {"handler": handler, "topic": topic or row.topic}))
+    return claims
 
 
 def _lease_interval() -> str:

@@ -118,7 +118,7 @@ COUNTS = Statement(
     """
 )
 
-# List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
+# List up to `most` unfinished handler jobs of each table. The oldest events come first, as they may be overdue.
 PENDING = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
@@ -145,7 +145,6 @@ PENDING = Statement(
         WHERE parked.id = ANY (ARRAY({_first_copies("pgbus_blocked_executions", "ASC")}))
     ) AS copy
     ORDER BY copy.id
-    LIMIT %(most)s::int
     """
 )
 
@@ -425,7 +424,7 @@ COUNTERS = Statement(
 CLAIMS = Statement(
     sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
-           claim.completed_at,
+           claim.completed_at, coalesce(claim.topic, holder.topic) AS topic,
            greatest(claim.leased_until, holder.leased_until) AS leased_until,
            claim.completed_at IS NULL
                AND coalesce(greatest(claim.leased_until, holder.leased_until) < statement_timestamp(), false)
@@ -433,10 +432,10 @@ CLAIMS = Statement(
     FROM (
         (
             SELECT pending.event_id, pending.handler, pending.message_id, pending.delivery, pending.claimed_at,
-                   pending.processed_at, pending.completed_at, pending.leased_until
+                   pending.processed_at, pending.completed_at, pending.leased_until, pending.topic
             FROM (
                 SELECT open.event_id, open.handler, open.message_id, open.delivery, open.claimed_at, open.processed_at,
-                       open.completed_at, open.leased_until
+                       open.completed_at, open.leased_until, open.topic
                 FROM pgbus_processed_events AS open
                 WHERE open.completed_at IS NULL
                 ORDER BY open.message_id
@@ -449,10 +448,11 @@ CLAIMS = Statement(
         UNION ALL
         (
             SELECT completed.event_id, completed.handler, completed.message_id, completed.delivery,
-                   completed.claimed_at, completed.processed_at, completed.completed_at, NULL AS leased_until
+                   completed.claimed_at, completed.processed_at, completed.completed_at, NULL AS leased_until,
+                   completed.topic
             FROM (
                 SELECT done.event_id, done.handler, done.message_id, done.delivery, done.claimed_at, done.processed_at,
-                       done.completed_at
+                       done.completed_at, done.topic
                 FROM pgbus_processed_events AS done
                 WHERE done.completed_at IS NOT NULL
                 ORDER BY done.completed_at DESC
@@ -476,14 +476,14 @@ CLAIMS = Statement(
 OF_EVENT = Statement(
     sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
-           claim.completed_at,
+           claim.completed_at, coalesce(claim.topic, holder.topic) AS topic,
            greatest(claim.leased_until, holder.leased_until) AS leased_until,
            claim.completed_at IS NULL
                AND coalesce(greatest(claim.leased_until, holder.leased_until) < statement_timestamp(), false)
                AND {LEASES_CAN_EXPIRE} AS silent
     FROM (
         SELECT one.event_id, one.handler, one.message_id, one.delivery, one.claimed_at, one.processed_at,
-               one.completed_at, one.leased_until
+               one.completed_at, one.leased_until, one.topic
         FROM pgbus_processed_events AS one
         WHERE one.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
         ORDER BY one.event_id, one.handler

@@ -33,7 +33,7 @@ class JobFilter:
         `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
         matches only its own jobs. Its words may match separately, unless `phrase` is true. An event's id is its UUID
         or the string that its publisher gave.
-    name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
+    name: part of the task path, the topic, or a handler's name or path. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
     reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
         reasons are separated by commas.

@@ -119,6 +119,7 @@ class Scan:
         self._cannot_match = not self.places or _has_unstorable_character(filter)
         self.complete = self._cannot_match
         self._task_names = stored_names(filter.task)
+        self._named_handlers = event_stats.named_handlers(filter.name)
         self._page_size = FIRST_STEP_ROWS
         self._indexes = _Indexes(filter, self.states, self.places)
 
@@ -295,6 +296,7 @@ class Scan:
             or_when=filter.or_when,
             exception=filter.exception,
             name=filter.name,
+            named=self._named_handlers,
             reason=filter.reason,
             expired=EXPIRED,  # The archive has no column for `reason`, and marks an expired job with this note instead.
             waits_for=filter.waits_for,

@@ -215,9 +215,10 @@ _MATCHES_EXCEPTION = """(
     %(exception)s::text = '' OR %(exception)s::text IN (
         job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1)))
 )"""
+# `named` has the handlers whose path contains `name`, but whose jobs are stored under a name of their own.
 _MATCHES_NAME = """(
     %(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
-    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0
+    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0 OR job.task = ANY (%(named)s::text[])
 )"""
 
 # --- Preselecting a `job` for a text search -----------------------------------------------------------------

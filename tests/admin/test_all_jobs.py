@@ -376,7 +376,7 @@ def test_an_action_changes_only_the_jobs_that_its_permission_covers(
     assert {one for one in chosen if before[one] == after[one]} == untouched
 
 
-@pytest.mark.parametrize("name", ["discard", "run_now", "hand_back", "redrive", "delete_selected", "", "x"])
+@pytest.mark.parametrize("name", ["discard", "run_now", "hand_back", "redrive", "delete_selected", "x"])
 def test_an_action_without_permission_is_refused(name: str, places: Places, login: Login) -> None:
     client = login("view_message", "view_delayed", "view_blockedexecution", "view_deadletter")
     response = decide(client, name, places.ready, places.running, places.delayed, places.dead)

@@ -16,6 +16,8 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
+from django.utils import timezone
+from django.utils.html import strip_tags
 
 from django_pgbus import publish
 from django_pgbus.admin.events import UNBIND
@@ -302,6 +304,62 @@ def test_the_page_shows_the_first_rows_and_links_to_the_full_lists(admin_client:
     assert pending["most"] == "15"
     assert "first 15" in text(admin_client)
     assert found(admin_client, "message", kind="events") == made[::-1]
+
+
+def rest_of(client: Client, section: Any) -> dict[str, list[int]]:
+    """Follow each link after "All of them", and return the jobs that it lists."""
+    pages = {str(link["label"]): client.get(link["url"]) for link in section["lists"]}
+    return {label: [int(row["id"]) for row in response.context["rows"]] for label, response in pages.items()}
+
+
+def test_pending_links_to_the_lists_that_have_its_jobs_and_names_their_key(admin_client: Client) -> None:
+    parked = [BlockedExecutionFactory(key="payout-1", **rows.event()).pk for _ in range(18)]
+    pending = shown(admin_client)["pending"]
+    assert rest_of(admin_client, pending) == {"Parked jobs": parked[::-1]}
+    assert ">payout-1</code>" in text(admin_client)
+    assert len(admin_client.get(pending["rows"][0]["key_url"]).context["rows"]) == 18
+
+    later = DelayedFactory(**rows.event())
+    assert rest_of(admin_client, shown(admin_client)["pending"])["Delayed jobs"] == [later.pk]
+
+
+def test_parked_copies_take_no_rows_from_a_user_who_may_not_view_them(login: Login) -> None:
+    for _ in range(18):
+        BlockedExecutionFactory(key="payout-1", **rows.event())
+    delayed = [DelayedFactory(**rows.event()).pk for _ in range(3)]
+    reader = login("view_subscription", *COPIES)
+    pending = shown(reader)["pending"]
+    assert (jobs(pending), pending["most"]) == (delayed, "")
+    assert "payout-1" not in text(reader)
+
+
+def test_an_event_with_many_jobs_links_to_the_rest(admin_client: Client, login: Login) -> None:
+    event = rows.event()
+    first, *_ = ArchivedFactory.create_batch(stats.MAX_COPIES + 1, **event)
+    dead = DeadLetterFactory(**event)
+    DeadLetterFactory(**rows.event())
+    job_page = admin_client.get(reverse("admin:pgbus_archived_change", args=[first.pk]))
+    for response, name in (
+        (admin_client.get(reverse(PAGE), {"q": dead.event_id}), "copies"),
+        (job_page, "pgbus_copies"),
+    ):
+        assert "All of them:" in response.text
+        assert rest_of(admin_client, response.context[name])["Jobs"][0] == dead.pk
+
+    reader = login("view_subscription", "view_deadletter")
+    assert rest_of(reader, shown(reader, q=dead.event_id)["copies"]) == {"Jobs": [dead.pk]}
+    assert "All of them:" in text(reader, q=dead.event_id)
+
+
+def test_claims_of_one_id_on_two_topics_show_the_handler_and_the_topic(admin_client: Client) -> None:
+    first = ProcessedEventFactory(topic="orders.paid", completed_at=timezone.now())
+    ProcessedEventFactory(event_id=first.event_id, handler=f"{first.handler}@#orders.refunded")
+    expected = {(first.handler, "orders.paid"), (first.handler, "orders.refunded")}
+    for claims in (stats.claims(), stats.claims_of(first.event_id)):
+        assert {(claim.handler, claim.topic) for claim in claims} == expected
+    for search in (first.event_id, first.handler):
+        words = strip_tags(admin_client.get(reverse(PAGE), {"q": search}).text).split()
+        assert {"orders.paid", "orders.refunded", first.handler} <= set(words)
 
 
 def test_processed_and_dead_copies_are_listed_newest_event_first(admin_client: Client) -> None:
@@ -598,6 +656,23 @@ def test_unbinding_a_handler_that_no_code_has_says_what_becomes_of_its_jobs(admi
     worker.delete()
     call_command("pgbus_subscriptions", "--unbind", rows.GONE_HANDLER)
     assert f"pgbus cancel --task {rows.GONE_HANDLER}" in capsys.readouterr().err
+
+
+def test_unbinding_one_pattern_of_a_removed_handler_names_those_that_stay(admin_client: Client, capsys: Any) -> None:
+    for pattern in ("a.*", "b.*", "c.*"):
+        SubscriptionFactory(pattern=pattern, handler=rows.GONE_HANDLER)
+    SubscriptionFactory(pattern="other.*")
+    call_command("pgbus_subscriptions", "--unbind", rows.GONE_HANDLER, "--pattern", "a.*")
+    assert "stays subscribed to “b.*”, “c.*”, so" in capsys.readouterr().err
+
+    url = shown(admin_client, q="b.*")["subscriptions"]["rows"][0]["unbind_url"]
+    assert "stays subscribed to “c.*”, so" in open_confirmation(admin_client, url).context["warning"]
+    done = admin_client.post(url, {"post": "yes"}, follow=True)
+    assert "stays subscribed to “c.*”." in told(done)[0]
+    assert done.context["search"] == "b.*"
+
+    url = shown(admin_client, q="c.*")["subscriptions"]["rows"][0]["unbind_url"]
+    assert "create no jobs" in open_confirmation(admin_client, url).context["warning"]
 
 
 def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) -> None:

@@ -170,7 +170,7 @@ class PgbusAdmin(Entry):
         return reverse(f"admin:pgbus_{self.opts.model_name}_{name}", args=args, current_app=self.admin_site.name)
 
     def url_if_permitted(
-        self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any
+        self, request: HttpRequest, model: type[Model], name: str = "changelist", /, *args: Any, **query: Any
     ) -> str:
         """
         Return the URL of another model's admin view, or "" if it is not registered or the user may not view it.

@@ -8,6 +8,7 @@ jobs. A copy's page shows the published event and links to the other handlers' c
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from django.contrib import admin
@@ -23,13 +24,17 @@ from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.entries import jobs_page
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin
+from django_pgbus.admin.jobs.search import ALL_STATES, JobSearch
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.processed_events import is_rerun
 from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.formats.document import rerun_in
-from django_pgbus.queues.models import Delayed
+from django_pgbus.jobs.stats import PARKED
+from django_pgbus.queues.models import BlockedExecution, Delayed
+from django_pgbus.reporting.awaited_code import need_of
 from django_pgbus.reporting.formatting import path_html, topic_html
+from django_pgbus.reporting.job_list import load_jobs
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Codes, Contents
 
@@ -58,6 +63,7 @@ def copy_rows(
     A row shows its last error only if `errors` has the masked contents for its job's id.
     """
     codes = Codes()
+    key_cells = _key_cells(page, request, copies)
     rows = []
     for copy in copies:
         code = codes.of(copy.task, copy.topic, copy.event_id)
@@ -83,9 +89,41 @@ def copy_rows(
                 "ended": formatting.timestamp(copy.ended_at),
                 "ran_for": formatting.between(copy.started_at, copy.ended_at),
                 "decisions": table_admin.buttons(request, copy.id, copy) if table_admin else [],
+                **key_cells.get(copy.id, {}),
             }
         )
     return rows
+
+
+def _key_cells(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> dict[int, dict[str, str]]:
+    """Return, by job id, the masked name of the key that a parked job waits for, and the list of that key's jobs."""
+    # The key of a job that waits for newer code is internal.
+    ids = [copy.id for copy in copies if copy.key and not need_of(copy.waits_for, copy.key)]
+    list_url = partial(page.url_if_permitted, request, BlockedExecution)
+    return {
+        job.id: {
+            "key": formatting.shortened(job_labels.key_name(job.key, job), job_labels.MAX_KEY_CHARACTERS),
+            "key_url": list_url(waits_for=job.waits_for, key=job_labels.key_reference(job.key, job)),
+        }
+        for job in load_jobs(ids, [PARKED])
+        if job.key
+    }
+
+
+def link_to_the_rest(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], shown: int) -> dict[str, Any]:
+    """
+    Return what a table of one event's jobs says if the event has more than were read: their list, newest first.
+
+    `copies` are the jobs that were read, including those that the user may not view. The table has `shown` of them.
+    """
+    if len(copies) <= MAX_COPIES:
+        return {}
+    for model in job_labels.MODELS.values():  # The list is open to a user who may view any job table.
+        if page.url_if_permitted(request, model) and (table_admin := jobs_page(page, model)):
+            search = JobSearch({"event": str(copies[0].event_id), "state": ALL_STATES})
+            link = {"label": _("Jobs"), "url": table_admin.list_url() + search.query_string()}
+            return {"most": formatting.number(shown), "lists": [link]}
+    return {}
 
 
 def _due(copy: Copy, code: Code) -> str:
@@ -149,7 +187,8 @@ class EventCopiesAdmin(JobActionAdmin):
         copies = stats.copies(job.event_id, MAX_COPIES + 1)
         other_copies = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
         rows = copy_rows(self, request, other_copies, job.snapshot, errors={})
-        context["pgbus_copies"] = formatting.first_rows(rows, MAX_COPIES)
+        table = formatting.first_rows(rows, MAX_COPIES)
+        context["pgbus_copies"] = table | link_to_the_rest(self, request, copies, len(table["rows"]))
 
     @admin.display(description=_("topic"))
     def topic_text(self, obj: Any) -> SafeString:

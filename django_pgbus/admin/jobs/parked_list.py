@@ -100,7 +100,7 @@ class ParkedList:
         return {
             **order,
             "title": gettext("Parked jobs"),
-            "rows": [row | self._parked_cells(job, row) for job, row in zip(self.jobs, rows, strict=True)],
+            "rows": [row | self._parked_cells(job, row, search) for job, row in zip(self.jobs, rows, strict=True)],
             "key_buttons": buttons,
             "discards_key": any(button.get("destroys") for button in buttons),  # "Discard" then replaces "Cancel all".
             "cancel_awaiting_url": self._cancel_awaiting_url(search),
@@ -117,9 +117,9 @@ class ParkedList:
             return search.query_string(waits_for=requirements.WAITS_FOR)
         return ""
 
-    def _parked_cells(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
+    def _parked_cells(self, job: ListedJob, row: dict[str, Any], search: JobSearch) -> dict[str, Any]:
         """Return the cells that a parked job adds to its row in the job list, or changes."""
-        cells: dict[str, Any] = {**self._key_cell(job), "holder": None, "stuck": ""}
+        cells: dict[str, Any] = {**self._key_cell(job, search), "holder": None, "stuck": ""}
         if limit := shares.limit_with_share(job.constraints):
             cells["share"] = formatting.printable(limit.share_name)
         # Drop only the standard text that leads up to the key. A more specific reason stays.
@@ -130,9 +130,10 @@ class ParkedList:
             cells["stuck"] = stuck_for(self.stuck.seconds(job.waits_for, job.key))
         return cells
 
-    def _key_cell(self, job: ListedJob) -> dict[str, str]:
-        """Link to the jobs with the same key. The key of a job that waits for code is internal, so name the code instead."""
-        list_url = partial(self.page.url_if_permitted, self.request, BlockedExecution, waits_for=job.waits_for)
+    def _key_cell(self, job: ListedJob, search: JobSearch) -> dict[str, str]:
+        """Narrow the search to the job's key. The key of a job that waits for code is internal, so name the code instead."""
+        filters = {**search.values, "waits_for": job.waits_for}
+        list_url = partial(self.page.url_if_permitted, self.request, BlockedExecution, **filters)
         if awaited_code := need_of(job.waits_for, job.key):
             name = formatting.shortened(awaited_code.name, job_labels.MAX_KEY_CHARACTERS)
             return {"key": name, "key_url": list_url(task=job.task)}

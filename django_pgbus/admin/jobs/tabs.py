@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from typing import Any, Final
+from urllib.parse import urlencode
 
 from django.db.models import Model
 from django.http import HttpRequest
@@ -54,7 +55,7 @@ def tabs(
     Return the tabs that the user may view. `current` names the active tab.
 
     By default, the tab "All" needs the permission for `Message`. The job list is open to a user who may view any job table,
-    so it passes its own URL for that tab as `all_url`. It also passes its `search`, whose filters the tabs then keep.
+    so it passes its own URL for that tab as `all_url`. The tabs keep the filters of `search`.
     """
     filters = search.values if search else {}
     kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}
@@ -70,8 +71,10 @@ def tabs(
     links = []
     for tab in visible_tabs:
         url = urls[tab.name]
-        if kept_filters and tab.name != ERRORS:  # The Errors page has other filters.
-            url = page.list_url(JobSearch(tab.query)) + JobSearch(kept_filters).query_string(**tab.query)
+        if kept_filters and tab.name == ERRORS:  # That page refuses a filter that it cannot apply, and links back.
+            url += f"?{urlencode(kept_filters)}"
+        elif kept_filters:
+            url = url.partition("?")[0] + JobSearch(kept_filters).query_string(**tab.query)
         label = _("Unfinished") if tab.name == ALL and omits_finished else tab.label
         links.append({"label": label, "url": url, "number": _number(tab, counts), "current": tab.name == current})
     return links

@@ -85,7 +85,7 @@ class Command(BaseCommand):
             self.stdout.write(
                 "The handler is still in the code, so the next worker start or migrate will subscribe it again."
             )
-        elif warning := missing_code_warning(handler):
+        elif warning := missing_code_warning(handler, pattern):
             self.stderr.write(warning)
 
     def _list(self) -> None:

@@ -59,6 +59,7 @@ class ClaimInfo:
     """
 
     handler: str
+    topic: str | None
     job: int
     state: str
     until: datetime | None
@@ -173,6 +174,7 @@ def pgbus_event(
         claims=[
             ClaimInfo(
                 handler=output.safe_name(claim.handler),
+                topic=claim.topic and output.safe_name(claim.topic),
                 job=claim.message_id,
                 state=_claim_state(claim),
                 until=output.utc_or_none(claim.leased_until),
