@@ -56,6 +56,7 @@ class Confirmation:
     destroys: whether work is lost or interrupted.
     number_to_type: a number of jobs that the operator must type to confirm in the admin.
     cancel_instead: the ids of jobs that the operator is offered to cancel, as an alternative to this action.
+    halted_by: the dead letters that halt the action's keys. The operator is offered to retry or cancel them.
     parked: a summary of the parked jobs that would be discarded.
     """
 
@@ -70,6 +71,7 @@ class Confirmation:
     hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
     number_to_type: int | None = None
     cancel_instead: Sequence[int] = ()
+    halted_by: Sequence[int] = ()
     parked: ParkedSummary | None = None
     template: str = "confirm.html"
     context: Data = field(default_factory=dict)  # such as the template's `criteria` and `choices`

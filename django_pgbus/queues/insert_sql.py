@@ -136,6 +136,7 @@ SEND_LATER = Statement(
 #
 #   candidate   locks the earliest due jobs of one queue, and skips those that another process is moving
 #   due         deletes the candidates from the delayed table
+#   parked      parks those whose slot an operator has released, as `concurrency.sql.PARK_RELEASED` explains
 #
 # The LIMIT over all queues has no ORDER BY, because the sort would read, and so lock, more rows than the LIMIT returns.
 MOVE_DUE = Statement(
@@ -156,11 +157,17 @@ MOVE_DUE = Statement(
             ) AS candidate
             LIMIT %(limit)s::int
         ))
-        RETURNING {job("delayed")}, delayed.due_at
+        RETURNING {job("delayed")}, delayed.due_at, delayed.released_key, delayed.released_at
+    ), parked AS (
+        INSERT INTO pgbus_blocked_executions ({JOB}, waits_for, key, semaphore, due_at, parked_at, released)
+        SELECT {JOB}, 'semaphore', released_key, released_key, due_at, released_at, true
+        FROM due
+        WHERE released_key IS NOT NULL
     )
     INSERT INTO pgbus_messages ({JOB})
     SELECT {JOB}
     FROM due
+    WHERE released_key IS NULL
     ORDER BY due_at, id
     RETURNING queue, priority, position
     """,

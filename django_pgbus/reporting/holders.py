@@ -47,6 +47,10 @@ class StuckLookup:
         """Return for how long the key that a parked job waits for has been stuck, or None if it is not."""
         return self._seconds_by_key.get((waits_for, key))
 
+    def keys(self, waits_for: str) -> list[str]:
+        """Return the stuck keys of one kind, the longest first."""
+        return [key for kind, key in self._seconds_by_key if kind == waits_for]
+
     def is_long(self, id: int, running_for: float | None) -> bool:
         """Return whether a job that has been running for so many seconds runs unusually long."""
         if running_for is None or running_for < notes.LONG_AFTER.total_seconds():

@@ -6,7 +6,7 @@ its `due_at` is NULL, and `due_at, priority DESC, id` is the order in which a ke
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that each row is looked up by its key.
 """
 
-from django_pgbus.limits.concurrency_stats_sql import next_has_share
+from django_pgbus.limits.concurrency_stats_sql import keys_with_due_jobs, next_has_share
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import override
 
@@ -37,14 +37,50 @@ HELD_KEYS = Statement(
 
 # --- The parts of `STUCK_KEYS`, in the order in which they run ----------------------------------------------
 
+# `overdue`: the keys of the `reach` oldest parked jobs, as far as those are due and have waited for `age`.
+_OVERDUE = """
+    SELECT waits_for, key
+    FROM (
+        SELECT waits_for, key, due_at, parked_at FROM pgbus_blocked_executions ORDER BY parked_at LIMIT %(reach)s::int
+    ) AS oldest
+    WHERE due_at IS NULL AND waits_for IN ('semaphore', 'key') AND parked_at < statement_timestamp() - %(age)s::interval
+    GROUP BY waits_for, key
+    ORDER BY min(parked_at)
+    LIMIT %(max_stepped_keys)s::int
+"""
+
+
+def _wanted(waits_for: str) -> str:
+    """Return a query for keys of one kind that due jobs wait for: the overdue ones, and the first in the index."""
+    return f"""
+    SELECT key FROM overdue WHERE waits_for = {waits_for}
+    UNION
+    SELECT key FROM ({keys_with_due_jobs(waits_for)}) AS due
+    """
+
+
 # `held`: the keys that are held. `since` is when a job last took the key, or one of its slots.
 #
 # To bound the work, this reads only the concurrency keys among the first `reach` slots, each with one `holder`, and the
-# uniqueness keys that the first `reach` parked jobs wait for. Both are read in the order of their index.
-_HELD = """
+# uniqueness keys that the first `reach` parked jobs wait for. Both are read in the order of their index. A stuck key may lie
+# beyond those, so the keys of `_wanted()` are added. Their slots are read only if the `first_slots` were cut off.
+_FIRST_SLOTS = """
+    SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
+"""
+_HELD = f"""
     SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
     FROM (
-        SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
+        SELECT key, taken_at, message_id FROM first_slots
+        UNION ALL
+        SELECT wanted.key, further.taken_at, further.message_id
+        FROM ({_wanted("'semaphore'")}) AS wanted
+        CROSS JOIN LATERAL (
+            SELECT taken_at, message_id FROM pgbus_semaphore_slots
+            WHERE key = wanted.key
+            ORDER BY ordinal
+            LIMIT %(max_inspected)s::int
+        ) AS further
+        WHERE (SELECT count(*) FROM first_slots) = %(reach)s::int
     ) AS slot
     GROUP BY key
     UNION ALL
@@ -55,7 +91,8 @@ _HELD = """
             SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
             ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
         ) AS waiter
-        GROUP BY key
+        UNION
+        {_wanted("'key'")}
     ) AS awaited
     CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
 """
@@ -118,7 +155,8 @@ _HAS_FREE_SLOT = f"""
 # stuck, however long its backlog. One that `may_be_capped` has shares and a free slot, so the caller must check their cap.
 STUCK_KEYS = Statement(
     sql=f"""
-    WITH held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
+    WITH overdue AS MATERIALIZED ({_OVERDUE}), first_slots AS MATERIALIZED ({_FIRST_SLOTS}),
+         held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
     SELECT waits_for, key, seconds, holder, waiter,
            CASE WHEN waits_for = 'semaphore' AND {next_has_share("stuck.key")} THEN {_HAS_FREE_SLOT} END AS may_be_capped,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)

@@ -111,6 +111,12 @@ class SystemSnapshot:
                 return stopped_key
         return None
 
+    def halting_jobs(self, jobs: Sequence[Any]) -> list[int]:
+        """Return the dead letters that halt the keys for which these jobs are parked, or that are among these jobs."""
+        stops = [self.stopped_key_of(job) for job in jobs if getattr(job, "waits_for", "")]
+        own_ids = {job.id for job in jobs if self.halts_its_key(job)}
+        return sorted(own_ids | {stop.job for stop in stops if stop and stop.job})
+
     def waits_without_timeout(self, job: Any) -> bool:
         """
         Return whether a workflow waits for its children, or for a message without a timeout.

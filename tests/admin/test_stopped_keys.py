@@ -133,19 +133,21 @@ def test_locks_offers_both_repairs(admin_client, button, queued):
     ids = halt()
 
     (row,) = page_context(admin_client)["stopped"]["rows"]
-    confirm(admin_client, {repair["label"]: repair["url"] for repair in row["repairs"]}[button])
+    confirm(
+        admin_client, {repair["label"]: repair["url"] for repair in row["halt"]["repairs"]}[f"{button} job {ids[0]}"]
+    )
     assert (Message.objects.get().id, document("locks")["stopped"]) == (ids[queued], [])
 
 
 def test_locks_offers_only_the_repairs_that_the_user_may_make(client, django_user_model):
-    halt()
+    dead, _ = halt()
     user = django_user_model.objects.create_user("operator", is_staff=True)
     codenames = ["view_semaphore", "view_deadletter", "redrive_dead_letter"]
     user.user_permissions.set(Permission.objects.filter(codename__in=codenames))
     client.force_login(user)
 
     (row,) = page_context(client)["stopped"]["rows"]
-    assert [repair["label"] for repair in row["repairs"]] == ["Retry"]
+    assert [repair["label"] for repair in row["halt"]["repairs"]] == [f"Retry job {dead}"]
 
 
 def confirm(client, url):

@@ -131,6 +131,7 @@ _BY_TYPE = {
     "json": "{}",
     "jsonb": "{}",
     "name": "t",
+    "numeric": 0,
     "smallint": 0,
     "text": "t",
     "timestamptz": "2100-01-01",

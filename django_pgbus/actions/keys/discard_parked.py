@@ -19,6 +19,7 @@ from django_pgbus.actions.keys.base import VIEW_LIMITED, logged_as, parse_seen_a
 from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.jobs import blocked_executions
 from django_pgbus.limits.concurrency_stats import KeyStats
+from django_pgbus.limits.stats import repair_of_halt
 from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import formatting, parked_summary
@@ -54,6 +55,7 @@ class DiscardParked(Action):
 
         ids = blocked_executions.preview_discard("semaphore", [key.key for key in keys])
         has_more = parked.number > MAX_COUNT  # The preview is cut off there.
+        halted_by = _halting_jobs(keys)
         newest_id = max(key.highest or 0 for key in keys)
         return Confirmation(
             title=ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", to_discard) % params,
@@ -65,7 +67,8 @@ class DiscardParked(Action):
                 to_discard,
             )
             % params,
-            situation=" ".join(losses(ids, partial=has_more)),
+            situation=" ".join([*map(_stays_halted, halted_by), *losses(ids, partial=has_more)]),
+            halted_by=halted_by,
             parked=parked_summary.summarize(ids, partial=has_more),
             aside=_kept_workflows_message(kept_workflows) if kept_workflows else "",
             key=", ".join(key.label for key in keys),
@@ -95,7 +98,7 @@ class DiscardParked(Action):
             discarded += done
             kept_workflows += done.workflows_left  # `done` is an int with this extra attribute.
 
-        notes = []
+        notes = [f"{_stays_halted(id)} {repair_of_halt(id)}" for id in _halting_jobs(keys)]
         if kept_workflows:
             notes.append(_kept_workflows_message(Count(kept_workflows, more=kept_workflows >= MAX_COUNT)))
         return Result(
@@ -109,6 +112,14 @@ class DiscardParked(Action):
                 "workflows_kept": kept_workflows,
             },
         )
+
+
+def _halting_jobs(keys: list[KeyStats]) -> list[int]:
+    return [key.halted_by for key in keys if key.halted_by]
+
+
+def _stays_halted(dead_letter: int) -> str:
+    return gettext("The key stays halted by dead letter %(job)s, so new jobs will wait too.") % {"job": dead_letter}
 
 
 def _started_workflows(key: KeyStats) -> Count:

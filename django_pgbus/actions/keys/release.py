@@ -18,6 +18,7 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Refu
 from django_pgbus.actions.keys.base import VIEW_LIMITED, logged_as, parse_seen_at
 from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.limits.concurrency_stats import KeyStats
+from django_pgbus.limits.stats import describe_halt
 from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting import keys as key_names
@@ -54,7 +55,10 @@ class Release(Action):
         holder_ids = [holder.message for holder in key_stats.holders]
         if key_stats.ordered:
             title = gettext("This slot cannot be released")
-            return Confirmation(title=title, warning=self.refusal, key=key_stats.label, cancel_instead=holder_ids)
+            refusal = partial(Confirmation, title=title, warning=self.refusal, key=key_stats.label)
+            if key_stats.halted_by:
+                return refusal(halted_by=[key_stats.halted_by])
+            return refusal(cancel_instead=holder_ids)
 
         slots = key_stats.slots.number
         params = {"number": formatting.count(key_stats.slots)}
@@ -84,6 +88,8 @@ class Release(Action):
 
     def carry_out(self, key_stats: KeyStats, data: Data, log: Operator) -> Result:
         """Release the slots. Runs that the confirmation did not show keep theirs."""
+        if key_stats.halted_by:
+            raise RefusedError(f"{self.refusal} {describe_halt(key_stats.halted_by)}")
         if key_stats.ordered:
             raise RefusedError(self.refusal)
 

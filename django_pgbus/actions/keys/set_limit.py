@@ -112,6 +112,7 @@ class SetLimit(Action):
             ),
             key=key_stats.label,
             button=self.label,
+            halted_by=[key_stats.halted_by] if isinstance(key_stats, KeyStats) and key_stats.halted_by else [],
             context={"criteria": [(_("Limit"), f"{limit} ({note})" if note else limit)], "choices": choices},
         )
 

@@ -18,6 +18,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.halts import halt_context
 from django_pgbus.conf import database
 from django_pgbus.queues.models import Archived
 from django_pgbus.utils.reprs import escaped
@@ -149,6 +150,7 @@ def _confirmation_page(
         context["parked"] = None  # This summary names the tasks and arguments of parked jobs.
     if confirmation.cancel_instead and isinstance(admin, ObjectActionAdmin):
         context["instead"] = admin.cancel_links(request, confirmation.cancel_instead)
+    context["halts"] = [halt_context(admin, request, id) for id in confirmation.halted_by]
     return admin.page(request, confirmation.template, context)
 
 

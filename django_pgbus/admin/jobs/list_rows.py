@@ -12,6 +12,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.halts import halt_context
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.admin.jobs.paging import JobPage
@@ -80,6 +81,7 @@ class JobRows:
             "worker": self._worker_link(job),
             "standing": status,
             "progress": job_labels.progress_bar(job.id, progress, status, contents, in_list=True),
+            "halt": self._halt(job),
             "why": _explanation(job, status, contents.code, self.snapshot),
             # If the status says only what a parked job waits for, the template can omit `why`.
             "repeats_state": job.place == stats.PARKED and status.state == texts_for(job.waits_for).state,
@@ -97,6 +99,10 @@ class JobRows:
         }
         row["has_details"] = any(row[name] for name in SECOND_LINE_CELLS)
         return row
+
+    def _halt(self, job: ListedJob) -> dict[str, Any] | None:
+        stop = self.snapshot.stopped_key_of(job)
+        return halt_context(self.admin, self.request, stop.job if stop else None)
 
     def _locks_url(self, job: ListedJob) -> str:
         if not _awaited_key(job):

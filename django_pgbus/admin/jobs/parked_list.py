@@ -102,6 +102,7 @@ class ParkedList:
             "title": gettext("Parked jobs"),
             "rows": [row | self._parked_cells(job, row, search) for job, row in zip(self.jobs, rows, strict=True)],
             "key_buttons": buttons,
+            "key_halt": rows[0]["halt"] if is_whole_key else None,
             "discards_key": any(button.get("destroys") for button in buttons),  # "Discard" then replaces "Cancel all".
             "cancel_awaiting_url": self._cancel_awaiting_url(search),
         }

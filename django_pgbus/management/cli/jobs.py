@@ -20,6 +20,7 @@ from django_pgbus.jobs.stats import JobRow, ListedJob
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.layout import align_right, error_line, may_shorten, relative
+from django_pgbus.management.cli.locks import note_halts
 from django_pgbus.management.cli.options import (
     add_filters,
     add_limit,
@@ -93,6 +94,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     }
     terminal.result(document, partial(_render, snapshot.pauses.now))
     if not terminal.as_json:
+        note_halts(terminal, snapshot.halting_jobs(scan.matching_jobs))
         _explain_end_of_scan(terminal, scan, filter)
 
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.limits.concurrency_stats import with_capped_shares
-from django_pgbus.limits.stats import StoppedKey, halting_tasks, stopped_keys
+from django_pgbus.limits.concurrency_stats import MAX_INSPECTED_PER_KEY, MAX_STEPPED_KEYS, with_capped_shares
+from django_pgbus.limits.stats import StoppedKey, halting_tasks, repair_of_halt, stopped_keys
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import forcing, formatting
 from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
@@ -48,7 +48,13 @@ class HaltedKeys:
 
 def stuck_rows() -> list[Any]:
     """Return the rows of `STUCK_KEYS`, except the keys with a free slot whose waiting shares are all at their cap."""
-    rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_SCANNED_LOCKS)
+    rows = STUCK_KEYS.rows(
+        age=STUCK_AFTER,
+        reach=MAX_SCANNED_LOCKS,
+        max_stepped_keys=MAX_STEPPED_KEYS,
+        max_inspected=MAX_INSPECTED_PER_KEY,
+        limit=MAX_SCANNED_LOCKS,
+    )
     capped = with_capped_shares([row.key for row in rows if row.may_be_capped])
     return [row for row in rows if not (row.may_be_capped and row.key in capped)]
 
@@ -115,12 +121,11 @@ def halted_key_problems(halted: HaltedKeys) -> Iterator[Problem]:
         yield _many_halted_keys_problem(halted, halted.tasks)
         return
     for key in halted.listed:
-        action = gettext("Fix the cause, then retry it (pgbus retry %(job)s) or cancel it (pgbus cancel %(job)s).")
         yield Problem.about(
             [key.label],
             code="halted_keys",
             cause=gettext("The key is halted by dead letter %(job)s, and its later jobs wait.") % {"job": key.job},
-            action=action % {"job": key.job},
+            action=repair_of_halt(key.job),
             page="semaphore",
             query="#stopped",
         )
