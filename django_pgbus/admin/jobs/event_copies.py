@@ -119,7 +119,8 @@ def link_to_the_rest(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Co
     if len(copies) <= MAX_COPIES:
         return {}
     for model in job_labels.MODELS.values():  # The list is open to a user who may view any job table.
-        if page.url_if_permitted(request, model) and (table_admin := jobs_page(page, model)):
+        table_admin: Any = jobs_page(page, model)  # Its class is defined in a module that imports this one.
+        if table_admin and page.url_if_permitted(request, model):
             search = JobSearch({"event": str(copies[0].event_id), "state": ALL_STATES})
             link = {"label": _("Jobs"), "url": table_admin.list_url() + search.query_string()}
             return {"most": formatting.number(shown), "lists": [link]}
