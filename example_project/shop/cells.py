@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from datetime import date
 from decimal import Decimal
+from itertools import chain
 
 from django import forms
 
@@ -13,6 +14,7 @@ THOUSANDS_OR_DECIMALS = re.compile(r"[1-9]\d{0,2}[.,]\d{3}")
 WITH_THOUSANDS = re.compile(r"-?[1-9]\d{0,2}(?P<mark>[.,'\u2019\s])\d{3}((?P=mark)\d{3})*((?!(?P=mark))[.,]\d+)?")
 PADDING_ZEROS = re.compile(r"(\.\d{2,15}?)0+(?=[eE]|$)")
 MIDNIGHT = re.compile(r"[ T](0?0:00(:00(\.0+)?)?(Z|\+00(:00)?)?|12:00(:00)?\sAM)$")
+EITHER_COULD_BE_THE_MONTH = re.compile(r"0?([1-9]|1[0-2])[./-](?!0?\1\D)0?([1-9]|1[0-2])[./-]")
 
 UNAMBIGUOUS_FORMATS = (
     *("%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d"),
@@ -43,12 +45,16 @@ class DayField(forms.DateField):
 
     def __init__(self, order: str = "") -> None:
         error = f"is not a {order} date." if order else "is not a date, or is ambiguous without --date-order."
+        self.order = order
+        ordered_formats = DATE_ORDERS[order] if order else chain(*DATE_ORDERS.values())
         super().__init__(
-            input_formats=(*DATE_ORDERS.get(order, ()), *UNAMBIGUOUS_FORMATS),
+            input_formats=(*ordered_formats, *UNAMBIGUOUS_FORMATS),
             error_messages={"invalid": f"{error} Write it as YYYY-MM-DD."},
         )
 
     def to_python(self, value: str) -> date | None:
+        if not self.order and EITHER_COULD_BE_THE_MONTH.match(value):
+            raise forms.ValidationError(self.error_messages["invalid"])
         return super().to_python(MIDNIGHT.sub("", value) or value)
 
 

@@ -63,10 +63,15 @@ def test_a_date_is_read_in_the_chosen_order(read, text, order, expected):
     assert [each.placed_on for each in orders] == [expected, date(2024, 3, 4)]
 
 
-@pytest.mark.parametrize("text", ["01/02/2024", "17/06/2024", "01.02.2024"])
+@pytest.mark.parametrize("text", ["01/02/2024", "12/1/24", "1-11-2024", "01.02.2024"])
 def test_no_order_is_assumed(read, text):
     with pytest.raises(rows.BrokenRowError, match="--date-order"):
         read(f"{HEADER}1,3,{text},2,5", order="")
+
+
+def test_a_date_with_one_reading_needs_no_order(read):
+    orders = read(f"{HEADER}1,3,17.06.2024,2,5\n2,3,1/25/27,2,5\n3,3,3/03/2024,2,5", order="")
+    assert [each.placed_on for each in orders] == [date(2024, 6, 17), date(2027, 1, 25), date(2024, 3, 3)]
 
 
 @pytest.mark.parametrize(
