@@ -159,3 +159,39 @@ DROP_ROUTED = Statement(
     """,
     locks=("stream_routed",),
 )
+
+# For a rewind, finds the unfinished jobs and the dead letters that the group `topic` has made of entries after `position`.
+# No index has the topic, so this reads the four tables.
+#
+# A job is left out unless the stream still has its entry, because the job then holds the only copy. The time of the append
+# tells that entry from one that got the same position after a restore. Both are cut from the start of the payload's text,
+# since the JSON operators fail on some escapes.
+JOBS_ABOVE = LogStatement(
+    sql=r"""
+    WITH routed AS MATERIALIZED (
+        SELECT job.id, job.place,
+               split_part(split_part(left(job.payload::text, 80), ',', 1), ':', 2)::bigint AS position,
+               split_part(split_part(left(job.payload::text, 80), ',', 2), ':', 2)::bigint AS at
+        FROM (
+            SELECT id, topic, payload, 'line' AS place FROM pgbus_messages WHERE NOT discard_requested
+            UNION ALL
+            SELECT id, topic, payload, 'delayed' FROM pgbus_delayed
+            UNION ALL
+            SELECT id, topic, payload, 'parked' FROM pgbus_blocked_executions
+            UNION ALL
+            SELECT id, topic, payload, 'dead' FROM pgbus_dead_letters
+        ) AS job
+        WHERE job.topic = %(topic)s::text
+          AND left(job.payload::text, 80) ~ '^\{"position":\d{1,18},"at":\d{1,18},'
+    )
+    SELECT routed.id, routed.place
+    FROM routed
+    WHERE routed.position > %(position)s::numeric -- The caller has yet to check its range.
+      AND EXISTS (
+          SELECT FROM pgbus_stream_0 AS entry
+          WHERE entry.position = routed.position
+            AND (extract(epoch FROM entry.appended_at) * 1000000)::bigint = routed.at
+          OFFSET 0
+      )
+    """
+)

@@ -307,6 +307,16 @@ GROUPS = Statement(
     """
 )
 
+# Counts the dead letters among the jobs of routed groups, whose `topics` are STREAM/GROUP. No index has the topic, so only
+# the newest `scanned` dead letters are read. The row without a topic counts those of all other jobs.
+DEAD_JOBS = Statement(
+    sql="""
+    SELECT CASE WHEN newest.topic = ANY (%(topics)s::text[]) THEN newest.topic END AS topic, count(*) AS number
+    FROM (SELECT topic FROM pgbus_dead_letters ORDER BY died_at DESC LIMIT %(scanned)s::int) AS newest
+    GROUP BY 1
+    """
+)
+
 # Counts the entries that each group has still to handle, in one snapshot. They are `in_log` plus `retry_entries`.
 #
 #   span            the group's leased ranges, and the positions after its cursor

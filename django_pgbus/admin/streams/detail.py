@@ -167,9 +167,9 @@ def _group_row(
         "failed": formatting.count(retrying) if retrying else "",
         "failed_url": failed.list_url(group, Section.RETRYING),
         "waiting": _waiting_note(_count_waiting(group, retrying)),
-        "dead": formatting.count(group.dead) if group.dead else "",
+        "dead": formatting.count(group.all_dead) if group.all_dead else "",
         # These select the plural forms.
-        "many": {"leases": group.leases.number, "failed": retrying.number, "dead": group.dead.number},
+        "many": {"leases": group.leases.number, "failed": retrying.number, "dead": group.all_dead.number},
         "decisions": [
             {"label": action.label, "url": admin.action_url(action, stream=stream.id, group=group.name)}
             for action in _actions_for(group)

@@ -20,6 +20,7 @@ from django_pgbus.actions.entries import ALL_GROUPS, DISCARD, REDRIVE, REDRIVE_D
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.streams import entries
+from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.reporting.inputs import parse_position
@@ -134,7 +135,28 @@ def table_context(
         "next_url": next_url,
         "stream": stream.id,
         "decisions": buttons,
+        "routed": [_routed_note(admin, request, stream, group) for group in groups if group.routes],
     }
+
+
+def _routed_note(
+    admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState, group: GroupState
+) -> dict[str, Any]:
+    """Return the links to the failed jobs of a group with `route_to`. A list that the user may not view has no URL."""
+    # The list has no filter for the topic, but its search covers it. Several groups may share the handler.
+    jobs = {"task": group.handler, "q": f"{stream.name}/{group.name}"}
+    dead_url = admin.url_if_permitted(request, DeadLetter, state="dead", **jobs)
+    retrying_url = admin.url_if_permitted(request, Delayed, state="delayed", reason=Delayed.Reason.RETRY, **jobs)
+    dead_text = ngettext("%(number)s dead letter", "%(number)s dead letters", group.dead_jobs.number)
+
+    links = []
+    if group.dead_jobs:
+        links.append({"label": dead_text % {"number": formatting.count(group.dead_jobs)}, "url": dead_url})
+    elif dead_url:  # Only the newest dead letters were counted.
+        links.append({"label": gettext("Dead letters"), "url": dead_url})
+    if retrying_url:
+        links.append({"label": gettext("Retrying"), "url": retrying_url})
+    return {"name": formatting.printable(group.name), "links": links}
 
 
 def _masked_rows(

@@ -63,7 +63,9 @@ def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadlin
     states = read_states(options, (*STATES, "retrying")) or STATES
     filter = dead_entries.entry_filter(options, states)
     note_time_range(terminal, filter)
-    groups, is_complete = entry_groups(filter, stream_or_group(options), deadline=deadline)
+    stream = stream_or_group(options)
+    dead_entries.note_routed_groups(terminal, stream, has_search=False)
+    groups, is_complete = entry_groups(filter, stream, deadline=deadline)
     document = {
         # The fields about jobs are empty, but present, so that scripts always get the same fields.
         "breakers": [],

@@ -157,7 +157,7 @@ def _group_document(
         "name": f"{stream.name}/{group.name}",
         "unhandled": group.unhandled,
         "retrying": retrying,
-        "dead": group.dead,
+        "dead": group.all_dead,
         "lag": group.lag,
         "lag_seconds": group.lag_seconds,
         "state": status_of(group, followed=is_followed(stream, group, workers)).name.lower(),

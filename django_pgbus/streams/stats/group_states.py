@@ -112,7 +112,7 @@ class GroupState:
     has_expired_lease: bool  # whether the lease of the lowest range has expired
     ready: Count  # retry entries that wait to run
     running: Count  # retry entries that a worker has claimed
-    dead: Count  # dead letters
+    dead: Count  # dead letters, apart from `dead_jobs`
 
     halt_reason: HaltReason | None  # why the group is halted, if it is
     holds: tuple[Hold, ...]  # what blocks the group, lowest position first, so the first one blocks `committed`
@@ -122,6 +122,12 @@ class GroupState:
     halted_keys: HaltedKeys | None = None
     dropped_entries: int = 0  # the entries that retention has removed before the group handled them
     dropped_at: datetime | None = None  # when it last did
+    dead_jobs: Count = field(default=Count(0))  # the dead letters among the jobs of a group with `route_to`
+
+    @property
+    def all_dead(self) -> Count:
+        """Return the number of the group's dead letters, whether they are entries or jobs."""
+        return self.dead + self.dead_jobs
 
     @property
     def lag(self) -> int:
@@ -146,6 +152,7 @@ def group_state(
     writer: Writer | None,
     stall: Stall | None,
     unhandled: Count,
+    dead_jobs: Count,
 ) -> GroupState:
     """Build a `GroupState` from a row of `GROUPS`. `entry_after` maps a position to the first entry after it, if any."""
     oldest_unfinished = entry_after.get(row.committed)
@@ -171,6 +178,7 @@ def group_state(
         ready=Count.capped(row.ready, count_limit),
         running=Count.capped(row.running, count_limit),
         dead=Count.capped(row.dead, count_limit),
+        dead_jobs=dead_jobs,
         halt_reason=_halt_reason(row),
         holds=tuple(holds_of(row, first_unclaimed, writer)),
         backoff=_backoff(row),

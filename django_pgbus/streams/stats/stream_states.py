@@ -19,6 +19,7 @@ from django_pgbus.streams.stalls import find_stalls
 from django_pgbus.streams.stats.bounds import (
     MAX_GROUPS,
     MAX_PARTITIONS,
+    MAX_SCANNED_DEAD_JOBS,
     MAX_STREAMS,
     MAX_WATCHED_GROUPS,
     OVERVIEW_COUNT_LIMIT,
@@ -71,7 +72,7 @@ class StreamState:
     @property
     def dead(self) -> Count:
         """Return the total number of dead letters in the stream's groups."""
-        return sum((group.dead for group in self.groups), Count(0))
+        return sum((group.all_dead for group in self.groups), Count(0))
 
     @property
     def pinned_by(self) -> tuple[GroupState, ...]:
@@ -90,7 +91,7 @@ def overview(limit: int = MAX_STREAMS, text: str = "", *, count_unhandled: bool 
     """
     Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each.
 
-    Without `count_unhandled`, which saves a query, each group's `unhandled` is `UNKNOWN_COUNT`.
+    Without `count_unhandled`, which saves queries, each group's `unhandled` is `UNKNOWN_COUNT`, and its `dead_jobs` is 0.
     """
     rows = _stream_rows(text=text.lower(), max_rows=limit)
     return _read_stream_states(
@@ -163,6 +164,7 @@ def _read_stream_states(
         unhandled = count_unhandled_entries(readable_groups)
     else:
         unhandled = {group.id: UNKNOWN_COUNT for group in group_rows}
+    dead_jobs = _count_dead_jobs(group_rows) if count_unhandled else {}
     stalls = find_stalls([group.id for group in group_rows if may_be_stalled(group)])
 
     states = []
@@ -177,12 +179,23 @@ def _read_stream_states(
                 writer=writers.get(row.id),
                 stall=stalls.get(group.id),
                 unhandled=unhandled.get(group.id, Count(0)),  # A group without work or table was not counted.
+                dead_jobs=dead_jobs.get(group.id, Count(0)),
             )
             for group in groups[:max_groups]
         )
         oldest_entry = entry_after.get(0)  # Positions start at 1, so the entry after 0 is the stream's oldest.
         states.append(_stream_state(row, oldest_entry, group_states, more_groups=len(groups) > max_groups))
     return states
+
+
+def _count_dead_jobs(group_rows: Sequence[Any]) -> dict[int, Count]:
+    """Return {group id: its dead jobs} for those of these rows of `GROUPS` that route entries and have such jobs."""
+    id_by_topic = {f"{group.stream}/{group.name}": group.id for group in group_rows if group.routes}
+    if not id_by_topic:
+        return {}
+    rows = stats_sql.DEAD_JOBS.rows(topics=list(id_by_topic), scanned=MAX_SCANNED_DEAD_JOBS)
+    is_cut_off = sum(row.number for row in rows) == MAX_SCANNED_DEAD_JOBS
+    return {id_by_topic[row.topic]: Count(row.number, more=is_cut_off) for row in rows if row.topic is not None}
 
 
 def _next_entries(groups_by_stream: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.models import Archived
 from django_pgbus.streams import groups, routing_sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.consuming import routing
@@ -168,7 +169,8 @@ def test_a_rewind_routes_later_entries_again():
     router.rounds(1)
     assert groups.rewind("ledger", "totals", 3) == 2
     router.rounds(1)
-    assert sent() == [1, 2, 3, 4, 5, 4, 5]
+    assert sent() == [1, 2, 3, 4, 5]
+    assert Archived.objects.filter(outcome="discarded").count() == 2
     assert cursor()[:2] == (5, 5)
 
 
@@ -187,7 +189,8 @@ def test_a_rewind_forgets_what_was_routed_above_it():
         router.rounds(1)
         producer.commit()
     router.rounds(3)
-    assert sent() == [1, 3, 1, 3, 2]
+    assert sent() == [1, 3, 2]
+    assert Archived.objects.filter(outcome="discarded").count() == 2
 
 
 def test_a_rolled_back_routing_routes_nothing():
