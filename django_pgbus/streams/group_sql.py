@@ -303,6 +303,7 @@ REWIND = Statement(
     WHERE group_id = %(group)s::bigint
     """,
     locks=("stream_cursors",),
+    again=("stream_cursors",),
 )
 
 # Pauses or resumes a group. It changes no row if the group is already in that state, or does not exist. `resumed_at`
