@@ -7,6 +7,7 @@ A job's `errors` is a JSON array of its failed attempts, so `errors -> -1` is it
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_failure
+from django_pgbus.reporting.scan_sql import MATCHES_TASK
 
 # Whether a frame's file is outside the project: in an installed package, the standard library or pgbus, or like "<string>".
 _IS_IN_LIBRARY = r"path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')"
@@ -65,7 +66,7 @@ def _as_timestamp(json_value: str) -> str:
 # `letters`: the dead letters of the period. It is empty if `ids` are given, because `_GIVEN_LETTERS` then reads those.
 # `candidate` says that a row is a failed job, which every dead letter is, but not every delayed job.
 _LETTERS_OF_PERIOD = """
-    SELECT id, task, queue, died_at AS at, true AS candidate
+    SELECT id, task, topic, queue, died_at AS at, true AS candidate
     FROM pgbus_dead_letters
     WHERE %(dead)s::bool
       AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
@@ -106,14 +107,14 @@ _NEXT_LETTERS = """
 # The dead letters in `ids`. They have their own branch, because ordering them by time would make PostgreSQL search the
 # whole index on `died_at` for them.
 _GIVEN_LETTERS = """
-    SELECT id, task, queue, died_at, true
+    SELECT id, task, topic, queue, died_at, true
     FROM pgbus_dead_letters
     WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
 """
 # The next delayed jobs by id. Their time is NULL, because the table has no column for when a job failed. Only a job that
 # waits for a retry is a `candidate`: one that is scheduled or snoozed belongs to no error group.
 _NEXT_DELAYED_JOBS = """(
-    SELECT id, task, queue, NULL, reason = 'retry'
+    SELECT id, task, topic, queue, NULL, reason = 'retry'
     FROM pgbus_delayed
     WHERE NOT %(dead)s::bool
       AND id < %(below)s::bigint
@@ -130,8 +131,7 @@ _KEPT = f"""
     SELECT id, at, n, final, wanted
     FROM (
         SELECT id, at, row_number() OVER w AS n, lead(id) OVER w IS NULL AS final,
-               candidate AND (%(tasks)s::text[] = '{{}}' OR task = ANY (%(tasks)s::text[]))
-               AND %(queue)s::text IN ('', queue) AS wanted
+               candidate AND {MATCHES_TASK} AND %(queue)s::text IN ('', queue) AS wanted
         FROM ({_NEXT_LETTERS} UNION ALL {_GIVEN_LETTERS} UNION ALL {_NEXT_DELAYED_JOBS}) AS ordered
         WINDOW w AS (ROWS UNBOUNDED PRECEDING)
         LIMIT %(reach)s::int

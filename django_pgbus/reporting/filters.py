@@ -24,6 +24,7 @@ class JobFilter:
 
     states: any of `jobs.stats.STATES`.
     task: a task's dotted path, or a handler's name or path. It also selects the jobs under that handler's other names.
+        STREAM/GROUP selects the jobs that this group has routed.
     queue: the exact queue name.
     exception: the class of the last failed attempt, as a dotted path or a bare class name.
     worker: the id of the worker that runs the job or that ended it.

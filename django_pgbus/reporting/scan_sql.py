@@ -174,11 +174,15 @@ _ALL_JOBS = " UNION ALL ".join([_READY_AND_RUNNING_JOBS, _DELAYED_JOBS, _PARKED_
 
 # --- The conditions on a `job`. Their parameters are the fields of `JobFilter` ------------------------------
 
+# The job has one of the names in `tasks`. A routed job also has its group's name, STREAM/GROUP, which is its topic.
+MATCHES_TASK = """(
+    %(tasks)s::text[] = '{}' OR task = ANY (%(tasks)s::text[]) OR (topic LIKE '%%/%%' AND topic = ANY (%(tasks)s::text[]))
+)"""
 # Each line passes every job if its filter is not set. `reason` may list several reasons, separated by commas. A job counts
 # as a workflow once it has stored a step.
-_MATCHES_COLUMNS = """
+_MATCHES_COLUMNS = f"""
     job.state = ANY (%(states)s::text[])
-    AND (%(tasks)s::text[] = '{}' OR job.task = ANY (%(tasks)s::text[]))
+    AND {MATCHES_TASK}
     AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
     AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
     AND (%(reason)s::text = '' OR job.reason = ANY (array_remove(string_to_array(%(reason)s::text, ','), '')))

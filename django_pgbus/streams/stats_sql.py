@@ -307,14 +307,25 @@ GROUPS = Statement(
     """
 )
 
-# Counts the dead letters among the jobs of routed groups, whose `topics` are STREAM/GROUP. No index has the topic, so only
-# the newest `scanned` dead letters are read. The row without a topic counts those of all other jobs.
-DEAD_JOBS = Statement(
-    sql="""
-    SELECT CASE WHEN newest.topic = ANY (%(topics)s::text[]) THEN newest.topic END AS topic, count(*) AS number
-    FROM (SELECT topic FROM pgbus_dead_letters ORDER BY died_at DESC LIMIT %(scanned)s::int) AS newest
-    GROUP BY 1
+
+def _count_routed_jobs(newest_rows: str) -> Statement:
     """
+    Count the failed jobs of routed groups, whose `topics` are STREAM/GROUP.
+
+    No index has the topic, so only the newest `scanned` rows are read. The row without a topic counts all other jobs.
+    """
+    return Statement(
+        sql=f"""
+        SELECT CASE WHEN newest.topic = ANY (%(topics)s::text[]) THEN newest.topic END AS topic, count(*) AS number
+        FROM ({newest_rows} LIMIT %(scanned)s::int) AS newest
+        GROUP BY 1
+        """
+    )
+
+
+DEAD_JOBS = _count_routed_jobs("SELECT topic FROM pgbus_dead_letters ORDER BY died_at DESC")
+RETRYING_JOBS = _count_routed_jobs(
+    "SELECT CASE WHEN reason = 'retry' THEN topic END AS topic FROM pgbus_delayed ORDER BY id DESC"
 )
 
 # Counts the entries that each group has still to handle, in one snapshot. They are `in_log` plus `retry_entries`.

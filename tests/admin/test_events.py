@@ -211,7 +211,7 @@ def test_a_listed_id_hides_what_any_handler_may_call_sensitive(
     reader = login("view_subscription", "view_deadletter")
     assert recent(reader) == [f"paid:{MASK}" if masked else str(event["event_id"])]
     assert SECRET not in text(reader)
-    assert SECRET not in reader.get(PAGE, {"q": str(event["event_id"])}).context["external_id"]
+    assert SECRET not in text(reader, q=event["event_id"])
 
 
 def test_a_card_counts_the_events_without_a_handler(admin_client: Client) -> None:

@@ -18,7 +18,7 @@ from tests.support.factories import BlockedExecutionFactory, DeadLetterFactory, 
 from tests.support.locks_page import confirm
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
-from tests.support.terminal import pgbus
+from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
 
@@ -135,6 +135,22 @@ def test_the_page_links_to_the_failed_jobs_of_one_group(model, nth, stream, admi
     assert {int(row["id"]) for row in rows} == {job.pk for job in model.objects.filter(topic="ledger/totals")}
 
 
+def test_a_group_is_not_selected_by_the_start_of_its_name():
+    move_jobs_to(DeadLetter)
+    DeadLetter.objects.filter(topic="ledger/audit").update(topic="ledger/totals-eu")
+    assert document("errors", "--task", "ledger/totals")["groups"][0]["count"] == 3
+    pgbus("cancel", "--yes", "--task", "ledger/totals", "--state", "dead")
+    assert (positions(DeadLetter), positions(DeadLetter, "totals-eu")) == ([], [1, 2, 3])
+
+
+def test_the_page_counts_retrying_jobs(stream, admin_client):
+    move_jobs_to(Delayed)
+    Delayed.objects.filter(topic="ledger/audit").update(reason="snoozed")
+    context = page(admin_client, stream).context
+    assert [row["failed"] for row in context["groups"]["rows"]] == ["", "3"]
+    assert context["cards"][-2]["number"] == "3"
+
+
 def test_a_user_who_may_not_view_jobs_gets_the_count_without_a_link(stream, login):
     move_jobs_to(DeadLetter)
     _audit, totals = page(login("view_streamlog"), stream).context["failed"]["routed"]
@@ -144,7 +160,7 @@ def test_a_user_who_may_not_view_jobs_gets_the_count_without_a_link(stream, logi
 def test_only_the_newest_dead_letters_are_counted(stream, monkeypatch):
     move_jobs_to(DeadLetter)
     DeadLetterFactory(died_at=timezone.now())
-    monkeypatch.setattr(stream_states, "MAX_SCANNED_DEAD_JOBS", 3)
+    monkeypatch.setattr(stream_states, "MAX_SCANNED_JOBS", 3)
     assert stats.stream(stream.pk).dead == Count(2, more=True)
 
 

@@ -60,6 +60,8 @@ EXEMPT = (
     "contrib.celery.sql.WAITING",
     "jobs.sql.FIND_PURGEABLE",
     "testing.sql.*",
+    # Only an operator's rewind sends this. No index has a job's topic, because every job would pay for it.
+    "streams.routing_sql.JOBS_ABOVE",
     # Only `migrate` sends this, once, and it reads a limited number of rows.
     "releases.sql.WAITING_TASKS",
     # Pausing a rate key goes through all slots once, and so does a sweep during the pause.

@@ -121,8 +121,8 @@ def _warning_for_call(job: JobDetails) -> str:
     """Return what a copy of a task's job will do, which depends on how the job has ended."""
     if duplicates.was_replaced(job.reason):
         return gettext(
-            "Job %(id)s was superseded by job %(newer)s, a newer call with the same key. The new job runs the old "
-            "arguments, and may undo the newer job's work."
+            "Job %(id)s was superseded by job %(newer)s, a newer call with the same key. Running it again uses the old "
+            "arguments, and may undo that call's work."
         ) % {"id": job.id, "newer": duplicates.replacement(job.reason)}
     if job.state != "succeeded" and job.delivery == 0:  # No worker has claimed it. Any errors are inherited.
         return gettext("This job never ran. The new job has the same arguments, and belongs to no batch or parent job.")

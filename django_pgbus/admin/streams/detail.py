@@ -57,7 +57,9 @@ def stream_context(
     """Return the context of a stream's page. `selected_group` limits the failed entries and the leases to one group."""
     snapshot = job_status.read_snapshot()
     partitions = stats.partitions(stream)
-    retrying_by_group = stats.retrying_by_group(group.id for group in stream.groups)
+    retrying_entries = stats.retrying_by_group(group.id for group in stream.groups)
+    retrying_jobs = stats.retrying_jobs(stream)
+    retrying_by_group = {id: count + retrying_jobs.get(id, Count(0)) for id, count in retrying_entries.items()}
     group_rows = [
         _group_row(admin, request, stream, group, snapshot, retrying_by_group[group.id]) for group in stream.groups
     ]

@@ -143,8 +143,7 @@ def _routed_note(
     admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState, group: GroupState
 ) -> dict[str, Any]:
     """Return the links to the failed jobs of a group with `route_to`. A list that the user may not view has no URL."""
-    # The list has no filter for the topic, but its search covers it. Several groups may share the handler.
-    jobs = {"task": group.handler, "q": f"{stream.name}/{group.name}"}
+    jobs = {"task": f"{stream.name}/{group.name}"}
     dead_url = admin.url_if_permitted(request, DeadLetter, state="dead", **jobs)
     retrying_url = admin.url_if_permitted(request, Delayed, state="delayed", reason=Delayed.Reason.RETRY, **jobs)
     dead_text = ngettext("%(number)s dead letter", "%(number)s dead letters", group.dead_jobs.number)

@@ -64,7 +64,7 @@ def _list_only_entries(terminal: Terminal, options: Options, limit: int, deadlin
     filter = dead_entries.entry_filter(options, states)
     note_time_range(terminal, filter)
     stream = stream_or_group(options)
-    dead_entries.note_routed_groups(terminal, stream, has_search=False)
+    dead_entries.note_routed_groups(terminal, stream)
     groups, is_complete = entry_groups(filter, stream, deadline=deadline)
     document = {
         # The fields about jobs are empty, but present, so that scripts always get the same fields.

@@ -43,7 +43,7 @@ def add_filters(parser: ArgumentParser, *, states: Sequence[str], default_in_hel
         "--task",
         metavar="NAME",
         help="Only jobs of the task with this dotted path, or of the handler with this name or dotted path. This includes "
-        "its jobs from before it was renamed.",
+        "its jobs from before it was renamed. STREAM/GROUP selects the jobs of a group with route_to.",
     )
     add("--queue", help="Only jobs in this queue.")
     add(

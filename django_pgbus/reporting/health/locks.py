@@ -13,11 +13,10 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.limits.concurrency_stats import MAX_INSPECTED_PER_KEY, MAX_STEPPED_KEYS, with_capped_shares
 from django_pgbus.limits.stats import StoppedKey, halting_tasks, repair_of_halt, stopped_keys
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import forcing, formatting
+from django_pgbus.reporting import forcing, formatting, holders_sql
 from django_pgbus.reporting.breakers import OpenBreaker, OpenBreakers
 from django_pgbus.reporting.health.problem import Problem, search_query
 from django_pgbus.reporting.health.wording import CODE_ERRORS, MAX_LISTED_NAMES, MAX_NAME_CHARACTERS, age, list_names
-from django_pgbus.reporting.holders_sql import STUCK_KEYS
 from django_pgbus.reporting.key_masking import key_names_of_jobs
 from django_pgbus.tasks.secret_keys import ListedKey
 
@@ -48,7 +47,7 @@ class HaltedKeys:
 
 def stuck_rows() -> list[Any]:
     """Return the rows of `STUCK_KEYS`, except the keys with a free slot whose waiting shares are all at their cap."""
-    rows = STUCK_KEYS.rows(
+    rows = holders_sql.STUCK_KEYS.rows(
         age=STUCK_AFTER,
         reach=MAX_SCANNED_LOCKS,
         max_stepped_keys=MAX_STEPPED_KEYS,

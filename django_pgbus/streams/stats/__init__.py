@@ -41,7 +41,15 @@ from django_pgbus.streams.stats.group_alarms import (
 from django_pgbus.streams.stats.group_states import GroupBackoff, GroupState, HaltedKeys, HaltReason, KeyFailure
 from django_pgbus.streams.stats.holds import HeldByEntry, HeldByGap, HeldByLease, Hold, LeaseState, Writer, leases
 from django_pgbus.streams.stats.storage import PartitionState, Pin, handled_again, partitions, pins
-from django_pgbus.streams.stats.stream_states import StreamState, named, overview, stream, with_names, with_work
+from django_pgbus.streams.stats.stream_states import (
+    StreamState,
+    named,
+    overview,
+    retrying_jobs,
+    stream,
+    with_names,
+    with_work,
+)
 
 __all__ = [
     "MAX_GROUPS",
@@ -85,6 +93,7 @@ __all__ = [
     "payloads",
     "pins",
     "retrying_by_group",
+    "retrying_jobs",
     "stream",
     "waiting_behind",
     "with_names",

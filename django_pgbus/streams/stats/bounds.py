@@ -15,5 +15,5 @@ OVERVIEW_GROUPS_PER_STREAM: Final = 20
 OVERVIEW_COUNT_LIMIT: Final = 1_000
 # No index tells the retry entries that have failed from those that only wait, so counting them reads up to this many rows.
 MAX_SCANNED_PER_GROUP: Final = 200_000
-MAX_SCANNED_DEAD_JOBS: Final = 50_000  # The dead jobs of routed groups are counted among this many newest dead letters.
+MAX_SCANNED_JOBS: Final = 50_000  # Routed groups' failed jobs are counted among this many newest rows of a table.
 UNHANDLED_ROW_BUDGET: Final = 100_000  # The groups of one report share this limit for counting their unhandled entries.

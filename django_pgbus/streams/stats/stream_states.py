@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.logs_sql import log_table
@@ -19,7 +20,7 @@ from django_pgbus.streams.stalls import find_stalls
 from django_pgbus.streams.stats.bounds import (
     MAX_GROUPS,
     MAX_PARTITIONS,
-    MAX_SCANNED_DEAD_JOBS,
+    MAX_SCANNED_JOBS,
     MAX_STREAMS,
     MAX_WATCHED_GROUPS,
     OVERVIEW_COUNT_LIMIT,
@@ -188,13 +189,23 @@ def _read_stream_states(
     return states
 
 
+def retrying_jobs(stream: StreamState) -> dict[int, Count]:
+    """Return {group id: its jobs that wait for a retry} for the stream's routed groups that have such jobs."""
+    id_by_topic = {f"{stream.name}/{group.name}": group.id for group in stream.groups if group.routes}
+    return _count_routed_jobs(stats_sql.RETRYING_JOBS, id_by_topic)
+
+
 def _count_dead_jobs(group_rows: Sequence[Any]) -> dict[int, Count]:
     """Return {group id: its dead jobs} for those of these rows of `GROUPS` that route entries and have such jobs."""
     id_by_topic = {f"{group.stream}/{group.name}": group.id for group in group_rows if group.routes}
+    return _count_routed_jobs(stats_sql.DEAD_JOBS, id_by_topic)
+
+
+def _count_routed_jobs(statement: Statement, id_by_topic: dict[str, int]) -> dict[int, Count]:
     if not id_by_topic:
         return {}
-    rows = stats_sql.DEAD_JOBS.rows(topics=list(id_by_topic), scanned=MAX_SCANNED_DEAD_JOBS)
-    is_cut_off = sum(row.number for row in rows) == MAX_SCANNED_DEAD_JOBS
+    rows = statement.rows(topics=list(id_by_topic), scanned=MAX_SCANNED_JOBS)
+    is_cut_off = sum(row.number for row in rows) == MAX_SCANNED_JOBS
     return {id_by_topic[row.topic]: Count(row.number, more=is_cut_off) for row in rows if row.topic is not None}
 
 
