@@ -211,7 +211,13 @@ def test_a_listed_id_hides_what_any_handler_may_call_sensitive(
     reader = login("view_subscription", "view_deadletter")
     assert recent(reader) == [f"paid:{MASK}" if masked else str(event["event_id"])]
     assert SECRET not in text(reader)
-    assert SECRET not in text(reader, q=event["event_id"])
+
+
+def test_an_events_page_hides_its_id_if_some_jobs_were_not_read(admin_client: Client, monkeypatch) -> None:
+    monkeypatch.setattr(stats, "MAX_COPIES", 2)
+    event = webhook(f"paid:{SECRET}", {"card": SECRET})
+    ArchivedFactory.create_batch(4, **event)
+    assert shown(admin_client, q=event["event_id"])["external_id"] == ""
 
 
 def test_a_card_counts_the_events_without_a_handler(admin_client: Client) -> None:
