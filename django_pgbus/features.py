@@ -17,14 +17,14 @@ from django.apps import AppConfig, apps
 
 # The packages below `django_pgbus`. Their hooks run in this order, which is the order in which they lock their tables.
 FEATURES: Final = (
-    "breakers",
+    "limits.breakers",
     "limits",
     "events",
     "batches",
     "workflows",
-    "failure_tasks",
-    "progress",
-    "joblogs",
+    "tasks.failure_tasks",
+    "runtime.progress",
+    "runtime.joblogs",
     "insights",
     "schedules",
     "streams",

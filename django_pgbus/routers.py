@@ -8,7 +8,7 @@ from django.db import connections
 
 from django_pgbus import features
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres.tenants import in_tenant_schema
+from django_pgbus.storage.postgres.tenants import in_tenant_schema
 
 APP_LABEL = "pgbus"
 

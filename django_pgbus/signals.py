@@ -11,7 +11,7 @@ error tracker. Sensitive values are masked in both, but not in `exception`.
 PostgreSQL's errors can quote a row or a value. When a worker logs the error of one of its own statements, it keeps only
 the SQLSTATE and the primary message, and omits that too if it may quote a value. PostgreSQL's log has the rest.
 
-`delivery` is a `queues.message.Delivery`: one claim of a job by a worker. A receiver must not change it, and may read
+`delivery` is a `storage.queues.message.Delivery`: one claim of a job by a worker. A receiver must not change it, and may read
 these fields. The others are internal.
 
 | Field | Value |
@@ -47,7 +47,7 @@ RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed`
 
 Responses = list[tuple[Any, Any]]
 
-# Called with the name and the exception of each receiver that fails. `log/` adds the function that logs it.
+# Called with the name and the exception of each receiver that fails. `runtime/log/` adds the function that logs it.
 on_receiver_error: Final[list[Callable[[str, BaseException], None]]] = []
 # Called with a receiver's exception and the signal's arguments. Each returns the exception to log in its place.
 receiver_error_masks: Final[list[Callable[[BaseException, dict[str, Any]], BaseException]]] = []

@@ -48,9 +48,9 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/checks.md": ("django_pgbus/checks.py", checks.page),
     "reference/mcp.md": ("django_pgbus/observability/mcp/tools", mcp.page),
     "reference/tables.md": ("the models and docs/generators/columns.py", tables.page),
-    "reference/patches.md": ("django_pgbus/patches.py", patches.page),
+    "reference/patches.md": ("django_pgbus/runtime/patches.py", patches.page),
     "architecture/tables.md": ("the models and docs/generators/columns.py", tables.internals_page),
-    "architecture/patches.md": ("django_pgbus/patches.py", patches.internals_page),
+    "architecture/patches.md": ("django_pgbus/runtime/patches.py", patches.internals_page),
     "architecture/_layers.md": ("pyproject.toml", layers.page),
     "../django_pgbus/README.md": ("the packages' docstrings and docs/generators/package_map.py", package_map.page),
 }

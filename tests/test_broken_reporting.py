@@ -14,7 +14,7 @@ from django.utils.log import AdminEmailHandler
 from django_pgbus import TaskTimeout, publish, signals, task
 from django_pgbus.compat import task_finished, task_signals
 from django_pgbus.events import subscriptions
-from django_pgbus.execution.failures import rewritten_copy
+from django_pgbus.runtime.execution.failures import rewritten_copy
 from django_pgbus.signals import report_error
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.events.examples import tells_secrets  # noqa: F401

@@ -8,7 +8,7 @@ import pytest
 from django.db import DatabaseError, connection, transaction
 
 from django_pgbus import signals
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 
 pytestmark = pytest.mark.django_db
 

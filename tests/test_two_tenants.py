@@ -19,7 +19,7 @@ from django.test import RequestFactory, TestCase
 import django_pgbus as pgbus
 from django_pgbus import Batch, Stream, exceptions, models, task, testing, workflows
 from django_pgbus.compat import TaskResultDoesNotExist
-from django_pgbus.jobs import operations
+from django_pgbus.storage.jobs import operations
 from django_pgbus.streams import groups
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.tasks import tenant_ids

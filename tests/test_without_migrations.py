@@ -9,7 +9,7 @@ from django_pgbus import Batch, publish
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, deliver_published, published, run_enqueued, subscribed
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
 

@@ -19,12 +19,12 @@ from django_pgbus.brokers.inbox import RECEIVE_AGAIN
 from django_pgbus.brokers.relays import Relay
 from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
 from django_pgbus.conf import get_settings
-from django_pgbus.queues.models import DeadLetter
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.health import dropped_text
-from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
-from django_pgbus.reporting.streams import STATUS_LABELS, GroupStatus
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.formatting import path_html
+from django_pgbus.operations.reporting.health import dropped_text
+from django_pgbus.operations.reporting.job_status import DisplayStatus, SystemSnapshot, Text
+from django_pgbus.operations.reporting.streams import STATUS_LABELS, GroupStatus
+from django_pgbus.storage.queues.models import DeadLetter
 from django_pgbus.streams.models import StreamLog
 
 MAX_ERROR_CHARACTERS: Final = 500

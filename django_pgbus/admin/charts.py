@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.formatting import precise_age
+from django_pgbus.operations.reporting.formatting import precise_age
 
 WIDTH: Final = 1000
 HEIGHT: Final = 100

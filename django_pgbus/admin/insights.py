@@ -25,8 +25,8 @@ from django_pgbus.admin.entries import InsightsEntry
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Slowdown, Window
-from django_pgbus.reporting.formatting import path_html, precise_age
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.operations.reporting.formatting import path_html, precise_age
+from django_pgbus.operations.reporting.job_status import Text
 
 MAX_TASKS: Final = 50
 MAX_QUEUES: Final = 50

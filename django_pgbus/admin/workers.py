@@ -12,11 +12,11 @@ from django.utils.translation import gettext_lazy as singular_lazy
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
 from django_pgbus.admin.entries import WorkerEntry
-from django_pgbus.queues.models import Message
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import path_html, status_html
-from django_pgbus.reporting.job_status import SystemSnapshot, Text
-from django_pgbus.reporting.workers import NO_JOBS, Recovery, RunningJob, WorkerJobs, recovery, running_jobs
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.formatting import path_html, status_html
+from django_pgbus.operations.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.operations.reporting.workers import NO_JOBS, Recovery, RunningJob, WorkerJobs, recovery, running_jobs
+from django_pgbus.storage.queues.models import Message
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats, mark_gone
 

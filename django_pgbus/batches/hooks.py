@@ -1,4 +1,4 @@
-"""What batches do when the engine calls them. See `jobs/hooks.py`."""
+"""What batches do when the engine calls them. See `storage/jobs/hooks.py`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from django_pgbus.batches import counts, finish
 from django_pgbus.batches.context import join_batch as join_batch
-from django_pgbus.jobs.outcomes import EndedJob, NewJob
+from django_pgbus.storage.jobs.outcomes import EndedJob, NewJob
 
 
 def members_added(jobs: Sequence[NewJob]) -> None:

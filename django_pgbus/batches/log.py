@@ -5,7 +5,7 @@ from __future__ import annotations
 from logging import ERROR, INFO
 
 from django_pgbus import signals
-from django_pgbus.log import log_line
+from django_pgbus.runtime.log import log_line
 
 log_line(
     signals.batch_finished, INFO, "Batch %(id)d finished: %(total)d {job|jobs}, %(failed)d failed.", counts="total"

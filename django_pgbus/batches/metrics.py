@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.batches import stats
-from django_pgbus.plugins.families import Metric, Readings, Section
+from django_pgbus.runtime.plugins.families import Metric, Readings, Section
 
 METRICS: Final = (
     Metric(

@@ -7,7 +7,7 @@ from django.db.models import Q
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.queues.models import ClockTimestamp, JsonDocument, NextId
+from django_pgbus.storage.queues.models import ClockTimestamp, JsonDocument, NextId
 
 
 class Batch(models.Model):

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.batches import sql
-from django_pgbus.queues.stats import MAX_COUNT, Count, percent_done
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count, percent_done
 
 # The maximum number of `pgbus_batch_counts` rows read per batch. There are usually far fewer, because workers merge them
 # into the batch's own row once there are 100.

@@ -7,9 +7,9 @@ from typing import Final
 
 from django_pgbus.batches import counts, finish, sql
 from django_pgbus.conf import get_settings
-from django_pgbus.queues.purging import Bookmark, next_batch
-from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.queues.walking import JOB_TABLES, Walk
+from django_pgbus.storage.queues.purging import Bookmark, next_batch
+from django_pgbus.storage.queues.sweeps import Sweep
+from django_pgbus.storage.queues.walking import JOB_TABLES, Walk
 
 MAX_ROWS: Final = 1000
 IDS_PER_PAGE: Final = 500

@@ -11,7 +11,7 @@ JSON object in UTF-8, with exactly one of the members "task", "topic" and "strea
 All other members are optional, null means that a member is absent, and unknown members are ignored.
 
 - Jobs: "queue", "priority", "max_attempts", "timeout" (seconds), "run_after" and "expires_at" (ISO 8601 with an offset).
-- Jobs and events: "types" (see `formats/typed_values.py`) and "context" (middleware context by middleware name).
+- Jobs and events: "types" (see `storage/formats/typed_values.py`) and "context" (middleware context by middleware name).
 
 Parsing imports no task and runs no SQL. Its errors never quote arguments or payloads, which may be sensitive.
 """
@@ -27,9 +27,9 @@ from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.events.topics import check_topic
 from django_pgbus.exceptions import InvalidPayload, PgbusError
-from django_pgbus.formats import normalize
-from django_pgbus.formats.document import storable_headers
-from django_pgbus.formats.typed_values import TYPES, restore
+from django_pgbus.storage.formats import normalize
+from django_pgbus.storage.formats.document import storable_headers
+from django_pgbus.storage.formats.typed_values import TYPES, restore
 from django_pgbus.streams.stream import check_stream_name
 from django_pgbus.tasks import policy
 

@@ -6,7 +6,7 @@ from logging import ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import error_label, log_line, logger, logs_signal
+from django_pgbus.runtime.log import error_label, log_line, logger, logs_signal
 
 log_line(
     signals.message_refused,

@@ -7,7 +7,7 @@ from typing import Final
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.stats import InboxHealth
 from django_pgbus.conf import get_settings
-from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
+from django_pgbus.runtime.plugins.families import Metric, MetricKind, Readings, Section
 
 INBOX_LABELS: Final = ("inbox",)
 

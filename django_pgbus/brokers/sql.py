@@ -7,7 +7,7 @@ for each inbox, to which all its workers report. The JSON in its column `status`
 a worker last found that the broker had lost data.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 
 # Returns the ids that are new. An insert waits for an open transaction that has inserted the same id, so two batches
 # with common ids would deadlock unless both insert in the same order.

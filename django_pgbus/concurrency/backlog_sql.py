@@ -1,7 +1,7 @@
 """The SQL with which `shares.BacklogSweep` gives shares to parked jobs."""
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import SHARE
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import SHARE
 
 # Read a page of parked jobs, whatever they wait for. Return one row for each task, with its limited jobs that lack a share.
 PAGE = Statement(

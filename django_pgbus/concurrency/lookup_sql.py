@@ -1,7 +1,7 @@
 """The read-only statements behind `lookup.py`. Each reads a bounded number of rows."""
 
-from django_pgbus.jobs.tenant_sql import JOB_TENANT, TENANT_NAMES
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.jobs.tenant_sql import JOB_TENANT, TENANT_NAMES
+from django_pgbus.storage.postgres import Statement
 
 # The columns that `results.stored()` needs and that every table of jobs has.
 _COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attempts, enqueued_at, errors::text AS errors"

@@ -12,9 +12,9 @@ from django_pgbus import features
 from django_pgbus.concurrency import key_shapes
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.exceptions import InvalidKey
-from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.releases import first_names
-from django_pgbus.releases.kinds import Kind
+from django_pgbus.storage.postgres.keys import StoredKey
+from django_pgbus.storage.releases import first_names
+from django_pgbus.storage.releases.kinds import Kind
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.declarations import TASKS
 from django_pgbus.tasks.lookup import MODULES, autodiscover

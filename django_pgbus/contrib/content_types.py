@@ -12,7 +12,7 @@ from typing import Any
 from django.apps import apps
 from django.db import connections
 
-from django_pgbus.postgres.tenants import tenant_alias
+from django_pgbus.storage.postgres.tenants import tenant_alias
 
 
 @cache

@@ -14,10 +14,10 @@ from django.db.models import Model
 
 from django_pgbus.contrib import content_types
 from django_pgbus.exceptions import GiveUp
-from django_pgbus.execution.threads import calling_job, running_task_or_handler
 from django_pgbus.middleware import JobInfo
-from django_pgbus.postgres import tenant_selection
-from django_pgbus.postgres.tenants import has_tenants, in_tenant_schema, public_schema, selection, tenant_alias
+from django_pgbus.runtime.execution.threads import calling_job, running_task_or_handler
+from django_pgbus.storage.postgres import tenant_selection
+from django_pgbus.storage.postgres.tenants import has_tenants, in_tenant_schema, public_schema, selection, tenant_alias
 from django_pgbus.tasks.middleware import TenantAware, TenantName
 
 __all__ = ["TenantMiddleware"]

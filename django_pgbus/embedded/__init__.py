@@ -1,7 +1,7 @@
 """
 Run a PostgreSQL server for demos and tests, without any setup.
 
-This is a real server, which the example project and the tests of django-pgbus start. `postgres/` is the code that talks
+This is a real server, which the example project and the tests of django-pgbus start. `storage/postgres/` is the code that talks
 to a server.
 
 `EmbeddedPostgres(folder).start()` starts the server for a folder, or joins it if it is already running. The server stops

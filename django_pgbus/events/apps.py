@@ -22,7 +22,7 @@ def after_migrate(using: str, *, is_flush: bool) -> list[str]:
     Return a line for `migrate` to print about each new subscription.
     """
     from django_pgbus.events import subscriptions
-    from django_pgbus.postgres.schema_changes import run_with_retries
+    from django_pgbus.storage.postgres.schema_changes import run_with_retries
 
     if is_flush:  # The `flush` command also sends `post_migrate`, but stores no release. Use the loaded handlers.
         subscriptions.declare()

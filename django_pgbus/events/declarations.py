@@ -1,5 +1,5 @@
 """
-What a release declares about its event handlers. See `releases/`.
+What a release declares about its event handlers. See `storage/releases/`.
 
 A release stores each handler's options (`Terms`) under its `name=`, or else under its dotted path.
 """
@@ -16,9 +16,9 @@ from django_pgbus.events import sql
 from django_pgbus.events.handlers import Handler, handler_at, handler_named, handlers, loaded_handler_at
 from django_pgbus.events.topics import matches
 from django_pgbus.exceptions import InvalidTopic
-from django_pgbus.releases import known, lookalikes
-from django_pgbus.releases.kinds import Declaration, Kind, Renaming, Terms
-from django_pgbus.releases.known import is_in_apps
+from django_pgbus.storage.releases import known, lookalikes
+from django_pgbus.storage.releases.kinds import Declaration, Kind, Renaming, Terms
+from django_pgbus.storage.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 MAX_SEARCHED: Final = 250_000  # the copies or claims of each table that are searched for those of a lost handler

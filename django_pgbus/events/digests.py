@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 import json
 
-from django_pgbus.formats.payload import decode_value
-from django_pgbus.formats.typed_values import TYPES
+from django_pgbus.storage.formats.payload import decode_value
+from django_pgbus.storage.formats.typed_values import TYPES
 
 
 def digest_of(topic: str, document: str) -> str:

@@ -6,7 +6,7 @@ from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import error_label, inflect, job_label, log_line, logger, logs_signal, with_traceback
+from django_pgbus.runtime.log import error_label, inflect, job_label, log_line, logger, logs_signal, with_traceback
 
 log_line(
     signals.event_published,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.events import stats
-from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
+from django_pgbus.runtime.plugins.families import Metric, MetricKind, Readings, Section
 
 COPIES: Final = Metric(
     "pgbus_event_copies",

@@ -12,7 +12,7 @@ from typing import Final
 
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.events.handlers import Handler, handler_named, handlers
-from django_pgbus.releases import known
+from django_pgbus.storage.releases import known
 from django_pgbus.tasks import lookup
 
 # An entry never changes, because an event claim must be taken and completed under the same name.

@@ -15,15 +15,15 @@ from uuid import UUID
 from django_pgbus.events import processed_events, sql
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.events.handlers import Handler, handler_named
-from django_pgbus.formats import document
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.constraints import Constraints, parse_or_empty
-from django_pgbus.jobs.inserting import Allocation
-from django_pgbus.jobs.outcomes import Enqueued, NewJob
-from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.postgres.values import texts
-from django_pgbus.queues import requirements
-from django_pgbus.releases import known
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.constraints import Constraints, parse_or_empty
+from django_pgbus.storage.jobs.inserting import Allocation
+from django_pgbus.storage.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.storage.jobs.stats import JobDetails
+from django_pgbus.storage.postgres.values import texts
+from django_pgbus.storage.queues import requirements
+from django_pgbus.storage.releases import known
 from django_pgbus.tasks import create, tenant_keys
 
 

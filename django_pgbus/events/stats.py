@@ -20,7 +20,7 @@ from django_pgbus.events.handlers import handlers as declared_handlers
 from django_pgbus.events.processed_events import handler_and_topic
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.tasks.lookup import autodiscover
 
 MAX_COPIES: Final = 50

@@ -14,8 +14,8 @@ An event claim is pending until it has a `completed_at`. A pending claim is `sil
 (`holder`) have both expired, which means that its worker has stopped sending heartbeats.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import LEASES_CAN_EXPIRE
 
 _PARKED_COLUMNS = """'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,

@@ -13,9 +13,9 @@ from django_pgbus.conf import database
 from django_pgbus.events import reconciling, sql
 from django_pgbus.events.declarations import HANDLERS, MAX_SUBSCRIPTIONS
 from django_pgbus.events.handlers import Handler, handler_at, handlers, loaded_handler_at
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.releases import known, own
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.releases import known, own
 
 DECLARE_RETRY_SECONDS: Final = 15.0
 

@@ -6,8 +6,8 @@ from typing import Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import names, reconciling, sql
-from django_pgbus.queues.purging import Bookmark, next_batch
-from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.storage.queues.purging import Bookmark, next_batch
+from django_pgbus.storage.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 1000
 MAX_MERGED_ROWS: Final = 10_000

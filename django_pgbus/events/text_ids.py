@@ -6,7 +6,7 @@ import re
 from typing import Final
 from uuid import UUID, uuid5
 
-from django_pgbus.postgres.values import first_unstorable
+from django_pgbus.storage.postgres.values import first_unstorable
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.utils.reprs import escaped
 

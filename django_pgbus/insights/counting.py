@@ -7,11 +7,11 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.recording import RunOutcome, Tally
-from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
-from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution.executor import Committed, Outcome, Requeued, Superseded
+from django_pgbus.storage.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
+from django_pgbus.storage.postgres import is_conflict, is_connection_loss
+from django_pgbus.storage.queues.message import Delivery
 
 PART: Final = "counting of runs"  # names this work in the `loop_failed` signal
 FIRST_WRITE_SECONDS: Final = 1.0  # the shortest time from the first unwritten run to its write, except at shutdown

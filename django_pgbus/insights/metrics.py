@@ -7,8 +7,8 @@ from typing import Final
 
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import BOUNDS, Runs
-from django_pgbus.plugins import families
-from django_pgbus.plugins.families import Histogram, Metric, MetricKind, Readings, Section
+from django_pgbus.runtime.plugins import families
+from django_pgbus.runtime.plugins.families import Histogram, Metric, MetricKind, Readings, Section
 
 LABELS: Final = ("task", "queue")
 OUTCOMES: Final = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back")

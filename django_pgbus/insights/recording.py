@@ -17,10 +17,10 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.insights import sql
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.timeouts import set_lock_timeout
-from django_pgbus.postgres.values import numbers, texts
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.timeouts import set_lock_timeout
+from django_pgbus.storage.postgres.values import numbers, texts
+from django_pgbus.storage.queues.message import Delivery
 
 # The maximum number of (task, queue) pairs that a worker counts separately between two writes of its statistics.
 MAX_PAIRS: Final = 500

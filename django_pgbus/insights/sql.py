@@ -12,7 +12,7 @@ No statement waits for a row lock: workers only insert, and the periodic merges 
 the same statement that inserts their sum, so readers always see each run exactly once.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 
 # Insert the run statistics that a worker has collected in memory. Each parameter is an array with one element per row. The
 # exceptions are the histograms: they have 16 elements per row in one flat array, because unnest() cannot return the rows of

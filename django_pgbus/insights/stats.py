@@ -20,9 +20,9 @@ from django.db import DatabaseError, transaction
 from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.recording import BOUNDS, EMPTY_HISTOGRAM, percentile
-from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.shared_reads import read_once
+from django_pgbus.storage.postgres import is_connection_loss
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.shared_reads import read_once
 
 __all__ = [
     "BOUNDS",

@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.insights import sql
-from django_pgbus.queues.purging import Bookmark, next_batch
-from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.storage.queues.purging import Bookmark, next_batch
+from django_pgbus.storage.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 10_000
 MINUTE_RETENTION: Final = "2 hours"

@@ -18,15 +18,15 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from django_pgbus.concurrency import semaphore_slots
-from django_pgbus.execution import concluding
-from django_pgbus.formats.document import options_in
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob, NewJob
 from django_pgbus.limits import expiry_sql as sql
 from django_pgbus.limits.promoting import promote_parked_after_commit
-from django_pgbus.postgres import Statement
-from django_pgbus.queues import wake
+from django_pgbus.runtime.execution import concluding
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.end import end
+from django_pgbus.storage.jobs.outcomes import EndedJob, NewJob
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues import wake
 from django_pgbus.tasks.lookup import task_at
 
 

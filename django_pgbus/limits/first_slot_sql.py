@@ -1,7 +1,7 @@
 """The statement that gives a slot to a job that was claimed without one. `first_slot.py` runs it."""
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import same_claim
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import same_claim
 
 # Gives a claimed job a slot whose lease has started, and stores the job's new `constraints`. There is no row, and the job is
 # unchanged, if it has lost its lease, a row is locked, or the key has no slot to offer. `slots` is the key's limit.

@@ -8,8 +8,8 @@ An override's `kind` is 'semaphore' for a concurrency limit, and 'rate' for a ra
 A key is halted while a dead letter holds its slot, and stopped if it is either halted or paused.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import first_parked
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import first_parked
 
 # Find the halted keys, each with the id of the dead letter that holds its slot. Only an ordered job keeps its slot as a dead
 # letter, so only their slots are examined: those of `keys`, or else the first `max_examined_slots`.

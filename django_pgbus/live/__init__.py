@@ -1,7 +1,7 @@
 """
 Send the progress of jobs and the entries of streams to a browser, as server-sent events.
 
-This folder only reads and sends. `progress/` and `streams/` store the data.
+This folder only reads and sends. `runtime/progress/` and `streams/` store the data.
 
     def export_events(request, pk):
         export = get_object_or_404(Export, pk=pk, owner=request.user)

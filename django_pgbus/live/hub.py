@@ -18,10 +18,10 @@ from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 
 from django_pgbus.live import listening
-from django_pgbus.plugins.loops import ConnectedLoop, Loop
-from django_pgbus.postgres import lock_waits
-from django_pgbus.postgres.own_connection import BY_INDEX
-from django_pgbus.postgres.retrying import is_lock_timeout
+from django_pgbus.runtime.plugins.loops import ConnectedLoop, Loop
+from django_pgbus.storage.postgres import lock_waits
+from django_pgbus.storage.postgres.own_connection import BY_INDEX
+from django_pgbus.storage.postgres.retrying import is_lock_timeout
 from django_pgbus.worker.loops.listener import ListenLoop
 
 T = TypeVar("T")

@@ -22,13 +22,13 @@ from django.template import loader
 from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
-from django_pgbus.jobs import operations, replaced
 from django_pgbus.live import hub, responses, sql
 from django_pgbus.live.rendering import ViewContext
-from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.tenants import public_schema
-from django_pgbus.queues.stats import percent_done
-from django_pgbus.reporting import external
+from django_pgbus.operations.reporting import external
+from django_pgbus.storage.jobs import operations, replaced
+from django_pgbus.storage.postgres import is_connection_loss
+from django_pgbus.storage.postgres.tenants import public_schema
+from django_pgbus.storage.queues.stats import percent_done
 from django_pgbus.tasks import results, tenant_ids, tenant_keys
 from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.middleware import current_tenant

@@ -22,8 +22,8 @@ from typing import Any, Final, NamedTuple
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.formats.payload import decode_value
 from django_pgbus.live import sql
+from django_pgbus.storage.formats.payload import decode_value
 from django_pgbus.streams import logs, partitions
 from django_pgbus.streams.consuming.fence import Fence
 from django_pgbus.streams.entry import Entry

@@ -22,7 +22,7 @@ from django.core.serializers.json import DjangoJSONEncoder
 from django.db import connections
 from django.utils import timezone, translation
 
-from django_pgbus.postgres import tenants
+from django_pgbus.storage.postgres import tenants
 from django_pgbus.utils.event_loops import in_event_loop
 
 T = TypeVar("T")

@@ -29,7 +29,7 @@ from django.http.response import HttpResponseBase
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.live import hub
-from django_pgbus.postgres import is_connection_loss
+from django_pgbus.storage.postgres import is_connection_loss
 
 logger = logging.getLogger("django_pgbus")
 

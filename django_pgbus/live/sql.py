@@ -4,9 +4,9 @@ The SQL that reads jobs and streams for browsers. None of it locks a row or take
 In a `LogStatement`, `pgbus_stream_0` stands for the table of one stream, and `pgbus_stream_0_position` for its sequence.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.progress.sql import READ as READ_PROGRESS
-from django_pgbus.queues.fragments import SERVER_IDENTITY
+from django_pgbus.runtime.progress.sql import READ as READ_PROGRESS
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import SERVER_IDENTITY
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import last_to_load
 from django_pgbus.streams.sql import SERVER

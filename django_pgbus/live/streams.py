@@ -20,7 +20,7 @@ from django.http.response import HttpResponseBase
 from django_pgbus.live import hub, responses
 from django_pgbus.live.positions import PAGE_BYTES, PAGE_ENTRIES, Cursor, Page, name_of, read_page
 from django_pgbus.live.rendering import ViewContext
-from django_pgbus.postgres import is_connection_loss
+from django_pgbus.storage.postgres import is_connection_loss
 from django_pgbus.streams import logs
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream

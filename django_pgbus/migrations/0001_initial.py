@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 # Ids and positions come from sequences of their own; a cache would hand out old positions late.
@@ -56,7 +56,7 @@ class Migration(OnlineMigration):
                 ("queue", models.CharField(max_length=200)),
                 ("priority", models.SmallIntegerField()),
                 ("suspect", models.BooleanField()),
-                ("seen_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("seen_at", models.DateTimeField(db_default=django_pgbus.storage.queues.models.ClockTimestamp())),
             ],
             options={
                 "db_table": "pgbus_levels",
@@ -112,13 +112,13 @@ class Migration(OnlineMigration):
                 (
                     "started_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="started at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="started at"
                     ),
                 ),
                 (
                     "beat_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last beat"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last beat"
                     ),
                 ),
             ],
@@ -135,7 +135,7 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
@@ -145,15 +145,15 @@ class Migration(OnlineMigration):
                 ("priority", models.SmallIntegerField(db_default=0, verbose_name="priority")),
                 ("task", models.TextField(verbose_name="task")),
                 ("backend", models.CharField(db_default="default", max_length=200, verbose_name="backend")),
-                ("payload", django_pgbus.queues.models.JsonDocument(verbose_name="arguments")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(verbose_name="arguments")),
                 ("delivery", models.IntegerField(db_default=0, verbose_name="delivery")),
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 ("errors", models.JSONField(blank=True, null=True, verbose_name="errors")),
-                ("constraints", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="constraints")),
+                ("constraints", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="constraints")),
                 (
                     "enqueued_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="enqueued at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="enqueued at"
                     ),
                 ),
                 (
@@ -164,14 +164,14 @@ class Migration(OnlineMigration):
                         verbose_name="outcome",
                     ),
                 ),
-                ("result", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="result")),
+                ("result", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="result")),
                 ("note", models.TextField(db_default="", verbose_name="note")),
                 ("worker", models.UUIDField(null=True, verbose_name="worker")),
                 ("started_at", models.DateTimeField(null=True, verbose_name="started at")),
                 (
                     "finished_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="finished at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="finished at"
                     ),
                 ),
             ],
@@ -189,7 +189,7 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
@@ -199,15 +199,15 @@ class Migration(OnlineMigration):
                 ("priority", models.SmallIntegerField(db_default=0, verbose_name="priority")),
                 ("task", models.TextField(verbose_name="task")),
                 ("backend", models.CharField(db_default="default", max_length=200, verbose_name="backend")),
-                ("payload", django_pgbus.queues.models.JsonDocument(verbose_name="arguments")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(verbose_name="arguments")),
                 ("delivery", models.IntegerField(db_default=0, verbose_name="delivery")),
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 ("errors", models.JSONField(blank=True, null=True, verbose_name="errors")),
-                ("constraints", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="constraints")),
+                ("constraints", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="constraints")),
                 (
                     "enqueued_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="enqueued at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="enqueued at"
                     ),
                 ),
                 (
@@ -225,7 +225,7 @@ class Migration(OnlineMigration):
                 (
                     "parked_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="parked since"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="parked since"
                     ),
                 ),
             ],
@@ -258,7 +258,7 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
@@ -268,15 +268,15 @@ class Migration(OnlineMigration):
                 ("priority", models.SmallIntegerField(db_default=0, verbose_name="priority")),
                 ("task", models.TextField(verbose_name="task")),
                 ("backend", models.CharField(db_default="default", max_length=200, verbose_name="backend")),
-                ("payload", django_pgbus.queues.models.JsonDocument(verbose_name="arguments")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(verbose_name="arguments")),
                 ("delivery", models.IntegerField(db_default=0, verbose_name="delivery")),
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 ("errors", models.JSONField(blank=True, null=True, verbose_name="errors")),
-                ("constraints", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="constraints")),
+                ("constraints", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="constraints")),
                 (
                     "enqueued_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="enqueued at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="enqueued at"
                     ),
                 ),
                 (
@@ -292,7 +292,7 @@ class Migration(OnlineMigration):
                 (
                     "died_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="died at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="died at"
                     ),
                 ),
             ],
@@ -317,7 +317,7 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
@@ -327,15 +327,15 @@ class Migration(OnlineMigration):
                 ("priority", models.SmallIntegerField(db_default=0, verbose_name="priority")),
                 ("task", models.TextField(verbose_name="task")),
                 ("backend", models.CharField(db_default="default", max_length=200, verbose_name="backend")),
-                ("payload", django_pgbus.queues.models.JsonDocument(verbose_name="arguments")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(verbose_name="arguments")),
                 ("delivery", models.IntegerField(db_default=0, verbose_name="delivery")),
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 ("errors", models.JSONField(blank=True, null=True, verbose_name="errors")),
-                ("constraints", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="constraints")),
+                ("constraints", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="constraints")),
                 (
                     "enqueued_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="enqueued at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="enqueued at"
                     ),
                 ),
                 ("due_at", models.DateTimeField(verbose_name="due at")),
@@ -367,7 +367,7 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
@@ -377,21 +377,21 @@ class Migration(OnlineMigration):
                 ("priority", models.SmallIntegerField(db_default=0, verbose_name="priority")),
                 ("task", models.TextField(verbose_name="task")),
                 ("backend", models.CharField(db_default="default", max_length=200, verbose_name="backend")),
-                ("payload", django_pgbus.queues.models.JsonDocument(verbose_name="arguments")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(verbose_name="arguments")),
                 ("delivery", models.IntegerField(db_default=0, verbose_name="delivery")),
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 ("errors", models.JSONField(blank=True, null=True, verbose_name="errors")),
-                ("constraints", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="constraints")),
+                ("constraints", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="constraints")),
                 (
                     "enqueued_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="enqueued at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="enqueued at"
                     ),
                 ),
                 (
                     "position",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextPosition(), verbose_name="position"
+                        db_default=django_pgbus.storage.queues.models.NextPosition(), verbose_name="position"
                     ),
                 ),
                 ("suspect", models.BooleanField(db_default=False, verbose_name="suspect")),
@@ -401,7 +401,7 @@ class Migration(OnlineMigration):
                 (
                     "ready_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="in line since"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="in line since"
                     ),
                 ),
                 ("claimed_at", models.DateTimeField(null=True, verbose_name="claimed at")),
@@ -429,7 +429,7 @@ class Migration(OnlineMigration):
                 (
                     "taken_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="held since"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="held since"
                     ),
                 ),
             ],
@@ -470,7 +470,7 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="held since"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="held since"
                     ),
                 ),
             ],

@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -18,15 +18,15 @@ class Migration(OnlineMigration):
                 (
                     "id",
                     models.BigIntegerField(
-                        db_default=django_pgbus.queues.models.NextId(),
+                        db_default=django_pgbus.storage.queues.models.NextId(),
                         primary_key=True,
                         serialize=False,
                         verbose_name="ID",
                     ),
                 ),
                 ("description", models.TextField(db_default="", verbose_name="description")),
-                ("properties", django_pgbus.queues.models.JsonDocument(verbose_name="properties")),
-                ("callbacks", django_pgbus.queues.models.JsonDocument(verbose_name="callbacks")),
+                ("properties", django_pgbus.storage.queues.models.JsonDocument(verbose_name="properties")),
+                ("callbacks", django_pgbus.storage.queues.models.JsonDocument(verbose_name="callbacks")),
                 ("key", models.TextField(db_default="", verbose_name="key")),
                 ("total", models.BigIntegerField(db_default=0, verbose_name="members")),
                 ("succeeded", models.BigIntegerField(db_default=0, verbose_name="succeeded")),
@@ -34,7 +34,7 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="opened at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="opened at"
                     ),
                 ),
                 ("finished_at", models.DateTimeField(null=True, verbose_name="finished at")),

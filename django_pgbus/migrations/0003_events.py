@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 # Every publish matches its topic against what stands there: one expression that PostgreSQL cannot read, written by hand,
@@ -41,7 +41,7 @@ class Migration(OnlineMigration):
                 (
                     "last_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last seen"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last seen"
                     ),
                 ),
             ],
@@ -66,13 +66,13 @@ class Migration(OnlineMigration):
                 (
                     "claimed_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="claimed at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="claimed at"
                     ),
                 ),
                 (
                     "processed_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last sign of life"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last sign of life"
                     ),
                 ),
                 ("leased_until", models.DateTimeField(null=True, verbose_name="leased until")),
@@ -100,13 +100,13 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="subscribed at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="subscribed at"
                     ),
                 ),
                 (
                     "declared_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last declared at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last declared at"
                     ),
                 ),
             ],

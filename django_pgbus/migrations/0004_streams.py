@@ -3,7 +3,7 @@
 import django.db.models.deletion
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 import django_pgbus.streams.models
 from django_pgbus.migrations._base import OnlineMigration
 
@@ -86,13 +86,13 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="created at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="created at"
                     ),
                 ),
                 (
                     "declared_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last declared at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last declared at"
                     ),
                 ),
             ],
@@ -114,7 +114,7 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="created at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="created at"
                     ),
                 ),
             ],
@@ -172,7 +172,7 @@ class Migration(OnlineMigration):
                 (
                     "claimed_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="claimed at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="claimed at"
                     ),
                 ),
                 (
@@ -241,7 +241,9 @@ class Migration(OnlineMigration):
                 ("attempts", models.IntegerField(db_default=0, verbose_name="attempts")),
                 (
                     "due_at",
-                    models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="due at"),
+                    models.DateTimeField(
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="due at"
+                    ),
                 ),
                 ("key", models.TextField(null=True, verbose_name="key")),
                 ("token", models.UUIDField(null=True)),
@@ -251,9 +253,11 @@ class Migration(OnlineMigration):
                 ("failed_at", models.DateTimeField(null=True, verbose_name="failed at")),
                 (
                     "created_at",
-                    models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="since"),
+                    models.DateTimeField(
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="since"
+                    ),
                 ),
-                ("payload", django_pgbus.queues.models.JsonDocument(null=True, verbose_name="payload")),
+                ("payload", django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="payload")),
                 ("appended_at", models.DateTimeField(null=True, verbose_name="appended at")),
                 (
                     "group",

@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -16,7 +16,7 @@ class Migration(OnlineMigration):
             name="ScheduleVersion",
             fields=[
                 ("fingerprint", models.CharField(max_length=32, primary_key=True, serialize=False)),
-                ("first_seen_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("first_seen_at", models.DateTimeField(db_default=django_pgbus.storage.queues.models.ClockTimestamp())),
                 ("expires_at", models.DateTimeField()),
             ],
             options={
@@ -55,7 +55,7 @@ class Migration(OnlineMigration):
                 (
                     "created_at",
                     models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="created at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="created at"
                     ),
                 ),
             ],

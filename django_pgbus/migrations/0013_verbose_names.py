@@ -3,7 +3,7 @@
 import django.contrib.postgres.fields
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -47,7 +47,7 @@ class Migration(OnlineMigration):
                     model_name="batch",
                     name="created_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="created at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="created at"
                     ),
                 ),
                 migrations.AlterField(
@@ -79,7 +79,7 @@ class Migration(OnlineMigration):
                     model_name="deadletter",
                     name="died_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="failed at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="failed at"
                     ),
                 ),
                 migrations.AlterField(
@@ -110,7 +110,7 @@ class Migration(OnlineMigration):
                     model_name="entryexception",
                     name="created_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="created at"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="created at"
                     ),
                 ),
                 migrations.AlterField(
@@ -127,7 +127,7 @@ class Migration(OnlineMigration):
                     model_name="message",
                     name="ready_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="ready since"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="ready since"
                     ),
                 ),
                 migrations.AlterField(
@@ -139,7 +139,7 @@ class Migration(OnlineMigration):
                     model_name="processedevent",
                     name="processed_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last heartbeat"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last heartbeat"
                     ),
                 ),
                 migrations.AlterField(
@@ -250,7 +250,7 @@ class Migration(OnlineMigration):
                     model_name="worker",
                     name="beat_at",
                     field=models.DateTimeField(
-                        db_default=django_pgbus.queues.models.ClockTimestamp(), verbose_name="last heartbeat"
+                        db_default=django_pgbus.storage.queues.models.ClockTimestamp(), verbose_name="last heartbeat"
                     ),
                 ),
                 migrations.AlterField(

@@ -2,7 +2,7 @@
 
 from django.db import migrations
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -15,6 +15,6 @@ class Migration(OnlineMigration):
         migrations.AddField(
             model_name="archived",
             name="result_types",
-            field=django_pgbus.queues.models.JsonDocument(null=True, verbose_name="result types"),
+            field=django_pgbus.storage.queues.models.JsonDocument(null=True, verbose_name="result types"),
         ),
     ]

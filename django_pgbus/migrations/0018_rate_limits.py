@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -29,7 +29,7 @@ class Migration(OnlineMigration):
                 ("starts", models.IntegerField(null=True)),
                 ("period", models.FloatField(null=True)),
                 ("burst", models.IntegerField(null=True)),
-                ("next_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("next_at", models.DateTimeField(db_default=django_pgbus.storage.queues.models.ClockTimestamp())),
                 ("wake_at", models.DateTimeField(null=True)),
                 ("released", models.JSONField(null=True)),
             ],

@@ -3,7 +3,7 @@
 from django.db import migrations, models
 
 from django_pgbus.migrations._base import OnlineMigration
-from django_pgbus.queues.models import ClockTimestamp
+from django_pgbus.storage.queues.models import ClockTimestamp
 
 
 class Migration(OnlineMigration):

@@ -1,5 +1,5 @@
 """
-Let jobs require features of their worker. `django_pgbus.queues.requirements` describes the design.
+Let jobs require features of their worker. `django_pgbus.storage.queues.requirements` describes the design.
 
 The new column has a constant default, so the table is not rewritten.
 """

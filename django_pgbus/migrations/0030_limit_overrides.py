@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 # Workers of 0.2.0 ignore overrides. If one claims a job of a paused key, the job is parked for a newer worker, as in 0024.
@@ -58,7 +58,7 @@ class Migration(OnlineMigration):
                 ("name", models.TextField(db_default="", verbose_name="original key")),
                 ("value", models.IntegerField(verbose_name="limit")),
                 ("period", models.FloatField(null=True)),
-                ("changed_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("changed_at", models.DateTimeField(db_default=django_pgbus.storage.queues.models.ClockTimestamp())),
             ],
             options={
                 "db_table": "pgbus_limit_overrides",

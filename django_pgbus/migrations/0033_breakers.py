@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-import django_pgbus.queues.models
+import django_pgbus.storage.queues.models
 from django_pgbus.migrations._base import OnlineMigration
 
 
@@ -20,7 +20,7 @@ class Migration(OnlineMigration):
                 ("failures", models.IntegerField(db_default=0)),
                 ("opened_at", models.DateTimeField(null=True)),
                 ("wait", models.FloatField(db_default=0)),
-                ("next_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("next_at", models.DateTimeField(db_default=django_pgbus.storage.queues.models.ClockTimestamp())),
                 ("is_offered", models.BooleanField(db_default=False)),
                 ("timer_id", models.BigIntegerField(null=True)),
                 ("probe_id", models.BigIntegerField(null=True)),

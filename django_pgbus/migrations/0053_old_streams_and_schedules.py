@@ -18,7 +18,7 @@ from django.db import DatabaseError, migrations
 from psycopg.errors import UndefinedTable
 
 from django_pgbus.migrations._base import OnlineMigration
-from django_pgbus.postgres.schema_changes import run_with_retries
+from django_pgbus.storage.postgres.schema_changes import run_with_retries
 
 # The most bytes of a stream's entries that are indexed while appends wait.
 MAX_LOCKED_BYTES = 2 * 1024 * 1024

@@ -13,7 +13,7 @@ from django.db.backends.postgresql.schema import DatabaseSchemaEditor
 from django.db.migrations.state import ProjectState
 
 from django_pgbus.migrations._guards import OLDEST_SCHEMA, stored_work
-from django_pgbus.postgres.schema_changes import LOCK_MILLISECONDS, run_with_retries
+from django_pgbus.storage.postgres.schema_changes import LOCK_MILLISECONDS, run_with_retries
 
 COLUMN_EXISTS: Final = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass(%s::text) AND attname = %s"
 TABLE_EXISTS: Final = "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = %s"

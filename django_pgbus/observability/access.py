@@ -9,7 +9,7 @@ from typing import Final
 from django.http import HttpRequest
 
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres.tenants import serves_tenant
+from django_pgbus.storage.postgres.tenants import serves_tenant
 
 VIEW_PERMISSION: Final = "pgbus.view_worker"  # Superusers have this permission implicitly.
 

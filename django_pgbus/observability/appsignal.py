@@ -19,8 +19,8 @@ from django_pgbus.conf import database
 from django_pgbus.insights.metrics import RUNS
 from django_pgbus.observability import engine_metrics
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
-from django_pgbus.plugins.families import Family, Metric, MetricKind
-from django_pgbus.postgres.idle_transactions import idle_timeout
+from django_pgbus.runtime.plugins.families import Family, Metric, MetricKind
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 

@@ -12,10 +12,10 @@ from typing import Final
 
 from django_pgbus.limits.concurrency_stats import with_capped_shares
 from django_pgbus.observability import sql
-from django_pgbus.plugins.families import Metric, Readings, Section
-from django_pgbus.postgres.shared_reads import read_once
-from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import MAX_COUNT, MAX_QUEUES, Count
+from django_pgbus.runtime.plugins.families import Metric, Readings, Section
+from django_pgbus.storage.postgres.shared_reads import read_once
+from django_pgbus.storage.queues import stats as queue_stats
+from django_pgbus.storage.queues.stats import MAX_COUNT, MAX_QUEUES, Count
 
 # Work of schedules and rate limits counts as demand this many seconds before it is due. A worker then has time to start
 # before a schedule with `missed="skip"` drops its slot. Nor is a worker stopped during the short wait between two jobs

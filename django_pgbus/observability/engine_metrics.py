@@ -6,12 +6,12 @@ from typing import Final
 
 from django.apps import apps
 
-from django_pgbus.jobs import stats as job_stats
-from django_pgbus.plugins.families import Metric, Readings, Section
-from django_pgbus.postgres import stats as postgres_stats
-from django_pgbus.postgres.shared_reads import read_once
-from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import Count, Delays
+from django_pgbus.runtime.plugins.families import Metric, Readings, Section
+from django_pgbus.storage.jobs import stats as job_stats
+from django_pgbus.storage.postgres import stats as postgres_stats
+from django_pgbus.storage.postgres.shared_reads import read_once
+from django_pgbus.storage.queues import stats as queue_stats
+from django_pgbus.storage.queues.stats import Count, Delays
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats
 

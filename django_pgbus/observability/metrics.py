@@ -14,8 +14,8 @@ from typing import Final
 from django_pgbus import __version__, features, signals
 from django_pgbus.observability import demand, engine_metrics
 from django_pgbus.observability.snapshot import ScrapeSnapshot, open_snapshot
-from django_pgbus.plugins.families import Family, Metric, Readings, Section
-from django_pgbus.postgres.shared_reads import shared_reads
+from django_pgbus.runtime.plugins.families import Family, Metric, Readings, Section
+from django_pgbus.storage.postgres.shared_reads import shared_reads
 
 BUILD_INFO: Final = Metric(
     "pgbus_build_info", "Always 1. The label gives the installed version of django-pgbus.", ("version",)

@@ -18,7 +18,7 @@ from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
 from django_pgbus.observability.metrics import declared, scrape
-from django_pgbus.plugins.families import Family, Histogram, MetricKind
+from django_pgbus.runtime.plugins.families import Family, Histogram, MetricKind
 
 UNITS = ("seconds", "bytes")
 

@@ -21,8 +21,8 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from django_pgbus.conf import database
 from django_pgbus.observability.sql import SERVER
-from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.timeouts import time_limited
+from django_pgbus.storage.postgres import is_connection_loss
+from django_pgbus.storage.postgres.timeouts import time_limited
 from django_pgbus.worker import stats
 
 STATEMENT_TIMEOUT_MS: Final = 1_000

@@ -16,8 +16,8 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.observability.sql import NO_JIT, ONE_SNAPSHOT
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.timeouts import time_limited
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.timeouts import time_limited
 
 STATEMENT_TIMEOUT_MS: Final = 1_500
 SECTION_TIMEOUT_SECONDS: Final = 3.0

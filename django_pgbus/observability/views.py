@@ -23,7 +23,7 @@ from django_pgbus.observability.demand import measure
 from django_pgbus.observability.metrics import scrape
 from django_pgbus.observability.readiness import check_readiness
 from django_pgbus.observability.snapshot import open_snapshot
-from django_pgbus.postgres.tenants import serves_tenant
+from django_pgbus.storage.postgres.tenants import serves_tenant
 
 View = Callable[[HttpRequest], HttpResponse]
 

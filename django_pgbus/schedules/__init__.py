@@ -1,7 +1,7 @@
 """
 Recurring tasks: schedules that enqueue a job for each of their slots.
 
-A schedule creates new jobs. A single job that waits for its time is only a delayed job in `queues/`.
+A schedule creates new jobs. A single job that waits for its time is only a delayed job in `storage/queues/`.
 
 A schedule is a row that names a task, its arguments and a timing. A slot is one of the times that the timing yields.
 Every worker process fires due schedules. One transaction locks the row, enqueues the job and stores the next slot, so each

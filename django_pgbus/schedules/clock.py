@@ -15,13 +15,13 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import values
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import sql, stats, store
 from django_pgbus.schedules.firing import MAX_SCHEDULES, RETRY_AFTER_ERROR
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import Timing
+from django_pgbus.storage.postgres import values
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.values import from_microseconds, microseconds
 
 # Hosts with different time zone data can place one cron slot this far apart. Rewinding to it would run it twice.
 MAX_ZONE_DISAGREEMENT: Final = timedelta(hours=2)

@@ -10,9 +10,9 @@ from typing import Any, Final, Literal, get_args
 from django_pgbus import features
 from django_pgbus.compat import AnyTask, AnyTaskResult, Task
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.formats import payload
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
+from django_pgbus.storage.formats import payload
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import find_task, require_importable, task_at
 from django_pgbus.tasks.task import missing_task

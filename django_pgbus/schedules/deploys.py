@@ -26,14 +26,14 @@ from django.db import OperationalError, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.execution.failures import describe
-from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.runtime.execution.failures import describe
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, counts_from, stored_name
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.storage.postgres import is_conflict, is_connection_loss, retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.timeouts import set_lock_timeout
 from django_pgbus.tasks.declarations import is_held_back
 
 LOCK_TIMEOUT: Final = "250ms"

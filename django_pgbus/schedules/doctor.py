@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Final
 
-from django_pgbus.plugins.findings import Finding, Findings, Grade
+from django_pgbus.runtime.plugins.findings import Finding, Findings, Grade
 from django_pgbus.schedules import clock, registry, stats, store
 from django_pgbus.schedules.declarations import stored_name
 from django_pgbus.tasks.lookup import find_task

@@ -23,13 +23,7 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
-from django_pgbus.execution.failures import Scrub, describe
-from django_pgbus.formats import payload
-from django_pgbus.postgres import is_conflict, is_connection_loss, values
-from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
-from django_pgbus.postgres.values import from_microseconds, microseconds
+from django_pgbus.runtime.execution.failures import Scrub, describe
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.history import TICK, History, Run
@@ -44,6 +38,12 @@ from django_pgbus.schedules.missed import (
     read_skips,
 )
 from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.postgres import is_conflict, is_connection_loss, values
+from django_pgbus.storage.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
+from django_pgbus.storage.postgres.values import from_microseconds, microseconds
 from django_pgbus.tasks.create import ResultOrError
 from django_pgbus.tasks.listeners import only_django_listens
 from django_pgbus.tasks.masking import scrubbed

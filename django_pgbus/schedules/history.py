@@ -18,8 +18,8 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules.timing import Timing
+from django_pgbus.storage.postgres.values import from_microseconds, microseconds
 
 Period = tuple[datetime, datetime]  # Both ends are included.
 

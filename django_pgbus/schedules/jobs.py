@@ -15,13 +15,13 @@ from typing import Final
 
 from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.execution import scope
-from django_pgbus.formats import payload
-from django_pgbus.formats.document import slot_in
-from django_pgbus.postgres import values
+from django_pgbus.runtime.execution import scope
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.formats.document import slot_in
+from django_pgbus.storage.postgres import values
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.create import ResultOrError
 

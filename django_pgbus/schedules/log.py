@@ -7,7 +7,7 @@ from logging import INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import log_line, logger, logs_signal, with_traceback
+from django_pgbus.runtime.log import log_line, logger, logs_signal, with_traceback
 
 log_line(
     signals.schedule_replaced,

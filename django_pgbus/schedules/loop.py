@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from django_pgbus.plugins.loops import MAX_WAIT_SECONDS, ConnectedLoop, LoopPlan
-from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
+from django_pgbus.runtime.plugins.loops import MAX_WAIT_SECONDS, ConnectedLoop, LoopPlan
 from django_pgbus.schedules import clock
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
+from django_pgbus.storage.postgres.own_connection import IN_INDEX_ORDER
 
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
 SYNC_RETRY_SECONDS: Final = 0.5

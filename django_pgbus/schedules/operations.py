@@ -14,8 +14,6 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.releases import first_names
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, stored_name
 from django_pgbus.schedules.definition import (
@@ -34,6 +32,8 @@ from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.releases import first_names
 from django_pgbus.tasks.middleware import current_tenant
 
 

@@ -17,8 +17,8 @@ The jobs of a schedule with overlap="skip" are tracked in `pgbus_schedule_jobs`,
 them is unfinished.
 """
 
-from django_pgbus.postgres import Statement
 from django_pgbus.schedules.history import MAX_RUNS
+from django_pgbus.storage.postgres import Statement
 
 # The columns that store.read_row() expects.
 _ROW = """

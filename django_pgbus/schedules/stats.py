@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, get_args
 
-from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.queues.stats import Count
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.history import Run, read_runs
 from django_pgbus.schedules.missed import Skip, read_skips
+from django_pgbus.storage.postgres.values import from_microseconds
+from django_pgbus.storage.queues.stats import Count
 
 # The state of a schedule. If several apply, the one listed last wins. "removed" means that no running code declares it.
 # "failing" means that its job cannot be enqueued, or that the last of its jobs to have ended is a dead letter.

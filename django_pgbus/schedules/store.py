@@ -11,14 +11,14 @@ from typing import Any
 from django.db import connections, transaction
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import CommitHook, shared_hook
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition, Target
 from django_pgbus.schedules.history import History
 from django_pgbus.schedules.timing import Timing
+from django_pgbus.storage.postgres.after_commit import CommitHook, shared_hook
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.values import from_microseconds
+from django_pgbus.storage.queues import wake
 
 NOTIFICATION = "schedules"
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Final
 
-from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.releases.known import MAX_WAIT
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.registry import registry
+from django_pgbus.storage.queues.sweeps import Sweep
+from django_pgbus.storage.releases.known import MAX_WAIT
 
 MAX_ROWS: Final = 1000
 # How long a schedule's row is kept after the last worker that declares it has stopped. It exceeds a month, so that

@@ -16,10 +16,10 @@ from django.db import DatabaseError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import CommitHook, shared_hook
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.values import json_texts, pieces
-from django_pgbus.queues import wake
+from django_pgbus.storage.postgres.after_commit import CommitHook, shared_hook
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.values import json_texts, pieces
+from django_pgbus.storage.queues import wake
 from django_pgbus.streams import logs, logs_sql, partitions
 from django_pgbus.streams.logs import StreamTable
 from django_pgbus.streams.logs_sql import log_table
@@ -136,7 +136,7 @@ def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
 
 
 # --- Notify workers that a stream has new entries -----------------------------------------------------------
-# As for queues (`queues/wake.py`), the NOTIFY is sent after the commit. If sending fails, the caller sees no error and
+# As for queues (`storage/queues/wake.py`), the NOTIFY is sent after the commit. If sending fails, the caller sees no error and
 # workers find the entries with their next poll.
 
 

@@ -58,7 +58,7 @@ def after_migrate(using: str, *, is_flush: bool) -> list[str]:
 
 def _declare_streams(using: str) -> list[str]:
     """Create the declared streams that are missing, and return their names. Store each retention that has changed."""
-    from django_pgbus.postgres.schema_changes import run_with_retries
+    from django_pgbus.storage.postgres.schema_changes import run_with_retries
     from django_pgbus.streams import declarations, stream
 
     new_names = []
@@ -75,7 +75,7 @@ def _declare_streams(using: str) -> list[str]:
 
 def _end_removed_retentions(using: str) -> list[str]:
     """End the retentions that have left the code, and return a line about each, including those that will end later."""
-    from django_pgbus.postgres.schema_changes import run_with_retries
+    from django_pgbus.storage.postgres.schema_changes import run_with_retries
     from django_pgbus.streams import removed_retention
 
     ended = run_with_retries(connections[using], "Ending the removed retentions", removed_retention.end)
@@ -181,7 +181,7 @@ def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> Non
     """
     if not raw or using != database():
         return
-    from django_pgbus.postgres.sequences import advance
+    from django_pgbus.storage.postgres.sequences import advance
     from django_pgbus.streams import logs_sql
     from django_pgbus.streams.logs_sql import log_table
 

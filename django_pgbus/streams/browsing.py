@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import browsing_sql
 
 MAX_POSITION: Final = (1 << 63) - 1  # the largest bigint

@@ -4,7 +4,7 @@ The statements that page through a stream's entries. They read only through inde
 In a `LogStatement`, `pgbus_stream_0` stands for the stream's table.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
 # The last `limit` entries up to `position`, newest first. A payload whose text exceeds `max_bytes` is NULL.

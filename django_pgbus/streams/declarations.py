@@ -1,5 +1,5 @@
 """
-Tell `releases/` what this code declares about streams and consumer groups, and decide whose options are stored.
+Tell `storage/releases/` what this code declares about streams and consumer groups, and decide whose options are stored.
 
 The database holds one set of options (`Terms`) for each stream and group, but during a deploy two releases of the
 project may declare different ones. Only the releases in use count: those that a worker runs, and those that are
@@ -18,8 +18,8 @@ from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
 
-from django_pgbus.releases import known, own
-from django_pgbus.releases.kinds import Declaration, Kind, Renaming, Terms
+from django_pgbus.storage.releases import known, own
+from django_pgbus.storage.releases.kinds import Declaration, Kind, Renaming, Terms
 from django_pgbus.streams import group_sql, logs_sql
 from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
@@ -111,7 +111,7 @@ GROUPS: Final = Kind(
 )
 STREAMS: Final = Kind(name="stream", declared=_declared_streams)
 STREAMS_WITHOUT_RETENTION: Final = Kind(name="stream without retention", declared=_streams_without_retention)
-# `releases/` stores the declarations of these kinds with each release.
+# `storage/releases/` stores the declarations of these kinds with each release.
 KINDS: Final = (GROUPS, STREAMS, STREAMS_WITHOUT_RETENTION)
 
 

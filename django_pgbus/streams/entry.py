@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from django_pgbus.postgres.values import from_microseconds, microseconds
+from django_pgbus.storage.postgres.values import from_microseconds, microseconds
 from django_pgbus.utils.reprs import short_repr
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ class Entry:
     """
 
     # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is
-    # read (see postgres/values.py).
+    # read (see storage/postgres/values.py).
     __slots__ = ("_at", "_text", "attempt", "payload", "position", "stream")
 
     def __init__(

@@ -13,7 +13,7 @@ planner.
 A locking SELECT has an ORDER BY even for one row, because a test requires a lock order of every one that may wait.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.sql import SERVER_IDENTITY
 

@@ -24,9 +24,9 @@ from psycopg import sql
 from django_pgbus import signals
 from django_pgbus.conf import database, is_test_run
 from django_pgbus.exceptions import StreamDoesNotExist
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.partitions import run_ddl
@@ -154,7 +154,7 @@ def find(name: str) -> StreamTable:
 
 def _forget_earlier_test(key: tuple[str, str]) -> None:
     """Drop what another test has cached, because its table or partitions may be gone."""
-    from django_pgbus.isolation import between_tests
+    from django_pgbus.runtime.isolation import between_tests
 
     # A `TransactionTestCase` may have flushed the database without a signal. A cached stream is returned without a query,
     # so run the check for such a flush explicitly.

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 
 # --- SQL templates for the table of any stream --------------------------------------------------------------
 # In a template, `pgbus_stream_0` is the placeholder for the table name.

@@ -18,7 +18,7 @@ from django.db.models.lookups import IsNull
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.queues.models import ClockTimestamp, JsonDocument
+from django_pgbus.storage.queues.models import ClockTimestamp, JsonDocument
 
 
 # The field class is generic only in the type stubs, and cannot be subscripted at run time.

@@ -23,13 +23,13 @@ from django.db import DatabaseError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.pooler import is_pooled
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.statement import execute
-from django_pgbus.postgres.tenants import outside_tenant
-from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.pooler import is_pooled
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.statement import execute
+from django_pgbus.storage.postgres.tenants import outside_tenant
+from django_pgbus.storage.postgres.timeouts import set_lock_timeout
 from django_pgbus.streams import logs_sql
 from django_pgbus.streams.logs_sql import log_table
 

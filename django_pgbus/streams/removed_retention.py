@@ -15,10 +15,10 @@ from typing import NamedTuple
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.releases import known
-from django_pgbus.releases.known import Release, State
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.releases import known
+from django_pgbus.storage.releases.known import Release, State
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.declarations import STREAMS, STREAMS_WITHOUT_RETENTION, removes_retention
 from django_pgbus.utils.timezones import aware_in_default_zone

@@ -18,8 +18,8 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.streams import claiming_sql, group_sql, groups, logs, resuming_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.logs_sql import log_table

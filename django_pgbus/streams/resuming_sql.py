@@ -8,7 +8,7 @@ position up to there that had an entry, or 0 if there was none, and `anchored_at
 `pgbus_stream_0` is a placeholder for the stream's table. `OFFSET 0` makes the planner look a row up by index.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
 # Lists cursors: that of `group`, or those of all groups if it is NULL.

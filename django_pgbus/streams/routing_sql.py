@@ -8,7 +8,7 @@ gap. RECORD_ROUTED therefore lists such entries in pgbus_stream_routed, so that 
 In a `LogStatement`, `pgbus_stream_0` stands for the stream's table. `OFFSET 0` only steers the planner.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import MAX_BYTES, last_to_load
 from django_pgbus.streams.sql import IS_CURSOR_USABLE

@@ -13,10 +13,10 @@ from dataclasses import replace
 from typing import Any
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.execution.runnable import Invocation, Runnable
-from django_pgbus.formats import payload
-from django_pgbus.queues.message import Delivery
-from django_pgbus.releases.needs import Need
+from django_pgbus.runtime.execution.runnable import Invocation, Runnable
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.releases.needs import Need
 from django_pgbus.streams.consumers import Consumer, consumers, definitions
 from django_pgbus.streams.declarations import sensitive_keys
 from django_pgbus.streams.entry import Entry

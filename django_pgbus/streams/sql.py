@@ -27,8 +27,8 @@ expired range. Appends never wait for the statements of consumer groups.
 was empty at its last vacuum.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.releases.sql import IS_DEPLOYING
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.releases.sql import IS_DEPLOYING
 
 # Checks whether this connection may consume streams.
 # - `standby` must be false, because only the primary can tell whether a missing position may still be committed.

@@ -11,7 +11,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 - `OFFSET 0`, `= ANY (ARRAY[...])` and an ORDER BY inside a count only steer the planner to the right index.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams.claiming_sql import WITH_APPENDERS
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.sql import RUNS_GROUP, holds_up_key, is_halting

@@ -26,9 +26,9 @@ from asgiref.sync import sync_to_async
 from django.db import DatabaseError
 
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
-from django_pgbus.formats import bulk
-from django_pgbus.formats.payload import decode_value, encode_value
-from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.storage.formats import bulk
+from django_pgbus.storage.formats.payload import decode_value, encode_value
+from django_pgbus.storage.postgres.retrying import sqlstate
 from django_pgbus.streams import appending, logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.logs_sql import LogStatement
@@ -62,7 +62,7 @@ class Declared:
     partition_size: int = UNSET
     # False if the name only appears in `@consume`, and no Stream() declares it.
     has_stream_object: bool = field(default=True, compare=False)
-    # The first module that specifies the retention. It tells `releases/` which app the declaration belongs to.
+    # The first module that specifies the retention. It tells `storage/releases/` which app the declaration belongs to.
     module: str = field(default="", compare=False)
     # True if the retention is a bare number so small that days were probably meant. A system check warns of it.
     may_mean_days: bool = field(default=False, compare=False)

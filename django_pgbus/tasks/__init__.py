@@ -2,7 +2,7 @@
 Django's Task API on PostgreSQL. Users import `PgbusBackend`, `task` and `enqueue_many` from `django_pgbus`.
 
 A task is the declared function, and a job is one call of it. This folder declares tasks, and turns a call into a job for
-`jobs/` to store.
+`storage/jobs/` to store.
 
 `enqueue()` is one INSERT in the caller's transaction, so the job runs only if that transaction commits. Arguments that
 JSON would change, and tasks that a worker could not import, are rejected before any SQL. A job keeps one id, and its
@@ -11,8 +11,8 @@ a backoff, and becomes a dead letter after `max_attempts` attempts. With `transa
 job's completion commit together.
 
     task.py, policy.py          declare a task and validate its options
-    declarations.py             describe the tasks in `registry.py` for `releases/`
-    backend.py, create.py       validate a call, and store it as a job, which `execution/` later runs
+    declarations.py             describe the tasks in `registry.py` for `storage/releases/`
+    backend.py, create.py       validate a call, and store it as a job, which `runtime/execution/` later runs
     calls.py, hints.py          check a call against the task's signature, and explain common mistakes
     rules.py, late_binding.py   compute the keys of a job's uniqueness and limits
     key_*.py                    pass a call's arguments to a key function

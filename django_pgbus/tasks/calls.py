@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from django_pgbus.compat import AnyTask, TaskContext
 from django_pgbus.exceptions import InvalidPayloadType
-from django_pgbus.formats.payload import Payload, prepare
+from django_pgbus.storage.formats.payload import Payload, prepare
 from django_pgbus.tasks import hints
 from django_pgbus.utils.reprs import shorten
 from django_pgbus.utils.signatures import read_signature

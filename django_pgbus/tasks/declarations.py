@@ -1,5 +1,5 @@
 """
-Describe this code's tasks for `releases/`, which stores them so that processes with other code can read them.
+Describe this code's tasks for `storage/releases/`, which stores them so that processes with other code can read them.
 
 A `Declaration` has a module and terms, which are JSON. There are four kinds:
 
@@ -19,10 +19,10 @@ from typing import Any, Final
 from django.apps import apps
 
 from django_pgbus import features
-from django_pgbus.releases import call_shapes, own
-from django_pgbus.releases.kinds import Declaration, Kind
-from django_pgbus.releases.needs import MIDDLEWARE_KIND
-from django_pgbus.releases.task_modules import KIND as MODULE_KIND
+from django_pgbus.storage.releases import call_shapes, own
+from django_pgbus.storage.releases.kinds import Declaration, Kind
+from django_pgbus.storage.releases.needs import MIDDLEWARE_KIND
+from django_pgbus.storage.releases.task_modules import KIND as MODULE_KIND
 from django_pgbus.tasks import middleware
 from django_pgbus.tasks.lookup import import_task, is_worker, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules

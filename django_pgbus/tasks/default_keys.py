@@ -9,9 +9,9 @@ from __future__ import annotations
 from django.apps import apps
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.releases import first_names, known
-from django_pgbus.releases.kinds import Declaration
+from django_pgbus.storage.postgres.keys import StoredKey
+from django_pgbus.storage.releases import first_names, known
+from django_pgbus.storage.releases.kinds import Declaration
 from django_pgbus.tasks.declarations import TASKS
 from django_pgbus.tasks.registry import task_modules
 

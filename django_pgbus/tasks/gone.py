@@ -6,7 +6,7 @@ from typing import Final
 
 from django.apps import apps
 
-from django_pgbus.releases import call_shapes, known, sql
+from django_pgbus.storage.releases import call_shapes, known, sql
 from django_pgbus.tasks.declarations import TASKS
 from django_pgbus.tasks.lookup import has_broken_module, task_at
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import field
 from typing import Any
 
-from django_pgbus.queues.run_state import LOCAL, RunState
+from django_pgbus.storage.queues.run_state import LOCAL, RunState
 from django_pgbus.tasks.masking import credentials_in, sensitive_items
 
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any, TypeVar, cast
 
-from django_pgbus.formats.bulk import checked_ids
-from django_pgbus.jobs import operations
-from django_pgbus.jobs.operations import pause_queue, resume_queue
+from django_pgbus.storage.formats.bulk import checked_ids
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.jobs.operations import pause_queue, resume_queue
 from django_pgbus.tasks import tenant_ids
 from django_pgbus.tasks.redriving import redrive
 

@@ -15,7 +15,7 @@ from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
-from django_pgbus.formats.payload import decode_result
+from django_pgbus.storage.formats.payload import decode_result
 from django_pgbus.tasks.credentials import is_credential, may_be_text_tokens, may_hold_credentials
 from django_pgbus.tasks.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing

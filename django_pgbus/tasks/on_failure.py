@@ -1,7 +1,7 @@
 """
 Validate the option `on_failure`, and describe its task for storage with a job.
 
-With `@task(on_failure=refund)`, `refund` is the failure task. If a job ends without success, `failure_tasks/` enqueues that
+With `@task(on_failure=refund)`, `refund` is the failure task. If a job ends without success, `tasks/failure_tasks/` enqueues that
 task with the same arguments.
 """
 
@@ -14,9 +14,9 @@ from inspect import Parameter
 from typing import Any, Final
 
 from django_pgbus.compat import AnyTask, InvalidTask, Task
-from django_pgbus.formats.document import options_to_store
-from django_pgbus.jobs.constraints import Constraints, FailureTask
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.storage.formats.document import options_to_store
+from django_pgbus.storage.jobs.constraints import Constraints, FailureTask
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.policy import STEP_PREFIX, sensitive_of
 from django_pgbus.utils.reprs import short_repr

@@ -15,11 +15,11 @@ from typing import Any
 
 from django.db import Error
 
-from django_pgbus.formats import document
-from django_pgbus.jobs import sql
-from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.postgres import Statement, own_connection
-from django_pgbus.postgres.after_commit import in_autocommit
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.jobs import sql
+from django_pgbus.storage.jobs.stats import JobDetails
+from django_pgbus.storage.postgres import Statement, own_connection
+from django_pgbus.storage.postgres.after_commit import in_autocommit
 
 
 def call_of(job: JobDetails) -> int:

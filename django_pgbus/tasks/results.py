@@ -21,10 +21,10 @@ from django.utils import timezone
 
 from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
-from django_pgbus.formats.document import options_in
-from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
-from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, FoundJobRow
-from django_pgbus.queues import stacks
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.formats.payload import Payload, decode_leniently, decode_result
+from django_pgbus.storage.jobs.outcomes import EXPIRED, Enqueued, FoundJobRow
+from django_pgbus.storage.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.task import as_stored, missing_task, with_options

@@ -19,7 +19,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote, unquote_plus
 from uuid import UUID
 
-from django_pgbus.formats.typed_values import to_text
+from django_pgbus.storage.formats.typed_values import to_text
 
 MASK: Final = "********"
 

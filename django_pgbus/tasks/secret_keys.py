@@ -17,7 +17,7 @@ from typing import Final
 
 from django.utils.crypto import constant_time_compare, salted_hmac
 
-from django_pgbus.postgres.keys import StoredKey
+from django_pgbus.storage.postgres.keys import StoredKey
 from django_pgbus.tasks.rules import sensitive_task_paths
 from django_pgbus.tasks.scrubbing import MASK
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection
 
-from django_pgbus.jobs import tenant_sql
+from django_pgbus.storage.jobs import tenant_sql
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.middleware import current_tenant
 

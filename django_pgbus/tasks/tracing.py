@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Generic, TypeVar
 
 from django_pgbus import signals
-from django_pgbus.formats.document import headers_in
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.formats.document import headers_in
+from django_pgbus.storage.queues.message import Delivery
 
 PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises
 

@@ -17,12 +17,12 @@ from typing import Any, Final
 
 from django_pgbus.batches import finish
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs import claim, recover
-from django_pgbus.jobs.hooks import promote
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.backlog import AT_ONCE, Backlog
-from django_pgbus.queues.claimer import Claimer
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.storage.jobs import claim, recover
+from django_pgbus.storage.jobs.hooks import promote
+from django_pgbus.storage.queues.claimer import Claimer
+from django_pgbus.storage.queues.message import Delivery, Level
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, waking

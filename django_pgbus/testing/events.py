@@ -18,8 +18,8 @@ from django_pgbus.events.handlers import Handler, event_queue
 from django_pgbus.events.publishing import encode_payload
 from django_pgbus.events.running import decode_event, decode_event_leniently, event_of
 from django_pgbus.events.topics import compiled, matches
-from django_pgbus.execution.runnable import kind_of
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution.runnable import kind_of
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.lookup import autodiscover

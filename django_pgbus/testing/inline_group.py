@@ -24,7 +24,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.postgres.pinning import pinned_connection
+from django_pgbus.storage.postgres.pinning import pinned_connection
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer

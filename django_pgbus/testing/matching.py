@@ -14,8 +14,8 @@ from typing import Any
 from unittest.mock import ANY
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.formats.normalize import MAX_DEPTH
-from django_pgbus.formats.payload import prepare
+from django_pgbus.storage.formats.normalize import MAX_DEPTH
+from django_pgbus.storage.formats.payload import prepare
 from django_pgbus.tasks.masking import has_injected_arguments, parameters_of, shown_call
 
 

@@ -46,7 +46,7 @@ def call_in_savepoints(call: Callable[[], T]) -> T:
 def _savepoint(alias: str) -> Any:
     block: Any = transaction.atomic(using=alias)
     block._from_testcase = True  # Allow `atomic(durable=True)` inside, which works in a worker.
-    # `isolation/between_tests.py` takes the innermost block with `_from_testcase` for that of the running test. This
+    # `runtime/isolation/between_tests.py` takes the innermost block with `_from_testcase` for that of the running test. This
     # attribute makes it ignore the savepoint, whose end is not the end of the test.
     block.pgbus_savepoint = True
     return block

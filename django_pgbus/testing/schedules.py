@@ -15,11 +15,11 @@ from asgiref.sync import sync_to_async
 from django.utils import timezone
 
 from django_pgbus.compat import AnyTaskResult
-from django_pgbus.postgres.values import microseconds
 from django_pgbus.schedules import clock, registry, stats
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.stats import ScheduleStats
+from django_pgbus.storage.postgres.values import microseconds
 from django_pgbus.testing import sql
 from django_pgbus.utils.timezones import aware
 

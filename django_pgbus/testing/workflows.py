@@ -10,7 +10,7 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import ANY_QUEUE, database
-from django_pgbus.jobs import replaced
+from django_pgbus.storage.jobs import replaced
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.testing import sql

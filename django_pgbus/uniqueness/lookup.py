@@ -8,8 +8,8 @@ from asgiref.sync import sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.jobs import operations
-from django_pgbus.postgres.keys import check_key, stored
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.postgres.keys import check_key, stored
 from django_pgbus.tasks import default_keys, results, tenant_keys
 from django_pgbus.tasks.calls import suggest_awaiting
 from django_pgbus.tasks.middleware import current_tenant

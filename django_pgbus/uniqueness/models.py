@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db import models
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.queues.models import ClockTimestamp
+from django_pgbus.storage.queues.models import ClockTimestamp
 
 
 class UniquenessKey(models.Model):

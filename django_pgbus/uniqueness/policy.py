@@ -13,8 +13,8 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.jobs.constraints import Bound, Constraints, Formats, Texts
-from django_pgbus.postgres.keys import stored
+from django_pgbus.storage.jobs.constraints import Bound, Constraints, Formats, Texts
+from django_pgbus.storage.postgres.keys import stored
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.rules import Key, Rule, choice_problem
 from django_pgbus.uniqueness import without_tenant

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from django_pgbus.jobs import constraints
-from django_pgbus.postgres.keys import stored
+from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.postgres.keys import stored
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.middleware import has_tenants_by_default
 from django_pgbus.uniqueness import sql

@@ -1,7 +1,7 @@
 """
 Keep a line from appearing twice on one stream, and a failure from being mailed twice.
 
-`log/isolation.py` calls the handlers of a record one by one, and asks this module which of them to skip.
+`runtime/log/isolation.py` calls the handlers of a record one by one, and asks this module which of them to skip.
 """
 
 from __future__ import annotations

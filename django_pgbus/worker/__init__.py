@@ -2,7 +2,7 @@
 The worker: the long-running processes that `manage.py runworker` starts.
 
 The worker decides when and where a job runs (`loops/consumer.py`), and renews its leases (`loops/heartbeat.py`). The
-steps of the run itself are in `execution/`.
+steps of the run itself are in `runtime/execution/`.
 
 `runworker` becomes a supervisor process, which spawns the worker processes that claim and run jobs. Start reading at
 `run.py` for the supervisor and at `process.py` for a worker process.
@@ -23,7 +23,7 @@ steps of the run itself are in `execution/`.
 - `inventory.py` reports the tasks, handlers and schedules at the start, and the queues that nothing uses.
 - `models.py`, `sql.py` and `stats.py` cover the tables of running workers and of leader election.
 
-`django_pgbus.isolation` keeps one job's connections, threads and subprocesses from affecting the next job.
+`django_pgbus.runtime.isolation` keeps one job's connections, threads and subprocesses from affecting the next job.
 
 A job that a shutdown interrupts is requeued once its process has exited, and no attempt is counted. After a crash, a
 job that had started counts as an attempt. If the supervisor dies, its worker processes drain and exit. If they die too,

@@ -11,8 +11,8 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
-from django_pgbus.isolation.thread_health import ThreadHealth
-from django_pgbus.plugins.loops import Loop, Outage
+from django_pgbus.runtime.isolation.thread_health import ThreadHealth
+from django_pgbus.runtime.plugins.loops import Loop, Outage
 
 if TYPE_CHECKING:
     from django_pgbus.brokers.inbox.loop import InboxLoop

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from importlib import import_module
 
 from django_pgbus import signals
-from django_pgbus.releases import task_modules
-from django_pgbus.releases.known import is_in_apps
-from django_pgbus.releases.needs import Need, describe_import_error
+from django_pgbus.storage.releases import task_modules
+from django_pgbus.storage.releases.known import is_in_apps
+from django_pgbus.storage.releases.needs import Need, describe_import_error
 from django_pgbus.worker.config import ProcessPlan
 
 

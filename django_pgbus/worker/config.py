@@ -29,7 +29,7 @@ from django_pgbus import features
 from django_pgbus.brokers.config import get_config
 from django_pgbus.conf import ANY_EVENT_QUEUE, EVENT_QUEUE, POOLS, PROCESS, THREAD, database, get_settings, is_given
 from django_pgbus.conf import ANY_QUEUE as ANY
-from django_pgbus.queues.queue import check_name
+from django_pgbus.storage.queues.queue import check_name
 from django_pgbus.tasks.task import process_paths
 from django_pgbus.worker.cpus import usable_cpus
 from django_pgbus.worker.django_setup import Project

@@ -11,9 +11,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from django_pgbus.events import subscriptions
-from django_pgbus.log import logger
-from django_pgbus.releases import own
+from django_pgbus.runtime.log import logger
 from django_pgbus.signals import call_safely
+from django_pgbus.storage.releases import own
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.worker import inventory, sql
 

@@ -18,8 +18,8 @@ from django_pgbus import features, signals
 from django_pgbus.compat import task_backends
 from django_pgbus.conf import ANY_QUEUE
 from django_pgbus.events.handlers import handlers
-from django_pgbus.queues import stats
 from django_pgbus.schedules.registry import registry
+from django_pgbus.storage.queues import stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.routing import FALLBACK_QUEUE
 from django_pgbus.tasks.backend import PgbusBackend

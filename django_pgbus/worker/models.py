@@ -6,7 +6,7 @@ from django.db import models
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.queues.models import ClockTimestamp
+from django_pgbus.storage.queues.models import ClockTimestamp
 
 
 class Worker(models.Model):
@@ -18,7 +18,9 @@ class Worker(models.Model):
     host = models.CharField(_("host"), max_length=255)
     pid = models.IntegerField(_("process ID"))
     version = models.CharField(_("version"), max_length=50)
-    features = models.TextField(db_default="", editable=False)  # separated by commas; see queues/requirements.py
+    features = models.TextField(
+        db_default="", editable=False
+    )  # separated by commas; see storage/queues/requirements.py
     release = models.CharField(max_length=32, null=True, editable=False)  # noqa: DJ001  (a fingerprint; see releases/)
     queues = models.TextField(_("queues"))
     streams = models.TextField(_("streams"), db_default="")  # such as "ledger/totals, orders/mail"

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.worker.config import ProcessPlan
 
 # Shorten the age limit by up to this fraction, so that processes that started together do not all exit together.

@@ -31,8 +31,8 @@ from django.utils import autoreload
 from django.utils.module_loading import import_string
 
 from django_pgbus import signals
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.statement import UNDEFINED_OBJECT_SQLSTATES
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.statement import UNDEFINED_OBJECT_SQLSTATES
 from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import wait_for_migrations

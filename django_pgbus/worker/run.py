@@ -16,8 +16,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, OperationalError
 
 from django_pgbus.conf import database
-from django_pgbus.log.engine import migrate_command
-from django_pgbus.postgres.retrying import is_login_failure
+from django_pgbus.runtime.log.engine import migrate_command
+from django_pgbus.storage.postgres.retrying import is_login_failure
 from django_pgbus.utils import internals
 from django_pgbus.worker import console, django_setup, reloading, stages, under_test
 from django_pgbus.worker.config import WorkerPlan

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.worker import sql
 from django_pgbus.workflows.links import chain_in
 

@@ -24,8 +24,8 @@ from collections.abc import Callable, Sequence
 from multiprocessing import reduction
 from typing import Any, Final, Literal, NamedTuple
 
-from django_pgbus.execution.runnable import runnable_if_loaded
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution.runnable import runnable_if_loaded
+from django_pgbus.storage.queues.message import Delivery
 
 
 class SharedArray:

@@ -19,7 +19,7 @@ from dataclasses import replace
 from typing import ClassVar, Final
 
 from django_pgbus import features
-from django_pgbus.log import logger
+from django_pgbus.runtime.log import logger
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks.checks import check_imported

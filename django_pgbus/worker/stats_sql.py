@@ -5,8 +5,8 @@ A range is a set of stream entries that a worker has leased. A retry entry is a 
 after a failure.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.stats_sql import RUNNING_IDS
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.stats_sql import RUNNING_IDS
 
 # For each of these unresponsive workers, tells whether it still holds a job, a range of stream entries or a retry entry.
 # A retry entry does not name its worker, so one whose lease has expired counts for every worker that ran its group.

@@ -15,12 +15,12 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
-from django_pgbus.execution.shortages import Shortage
-from django_pgbus.execution.stop_signal import StopSignal
+from django_pgbus.runtime.execution.shortages import Shortage
+from django_pgbus.runtime.execution.stop_signal import StopSignal
 
 if TYPE_CHECKING:
     from django_pgbus.brokers.inbox.loop import InboxLoop
-    from django_pgbus.queues.leases import HeldDeliveries
+    from django_pgbus.storage.queues.leases import HeldDeliveries
     from django_pgbus.streams.consuming.loop import StreamLoop
     from django_pgbus.worker.background_threads import BackgroundThreads
     from django_pgbus.worker.broken_modules import BrokenModules

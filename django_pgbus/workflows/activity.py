@@ -14,7 +14,7 @@ import inspect
 from types import FrameType
 from typing import Any
 
-from django_pgbus.execution.awaiting import main_task_of
+from django_pgbus.runtime.execution.awaiting import main_task_of
 
 
 def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple, TypeAlias
 
 from django_pgbus.compat import AnyTask, InvalidTask, Task, TaskResult
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.execution import scope
-from django_pgbus.formats.document import slot_in
-from django_pgbus.formats.payload import Payload, prepare
-from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
+from django_pgbus.runtime.execution import scope
+from django_pgbus.storage.formats.document import slot_in
+from django_pgbus.storage.formats.payload import Payload, prepare
+from django_pgbus.storage.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import require_importable

@@ -17,13 +17,13 @@ from collections.abc import Callable, Iterator
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import JobCancelled, TaskTimeout, WorkflowError
-from django_pgbus.execution.outcomes import WorkerStopping
-from django_pgbus.execution.runnable import scrubber_of
-from django_pgbus.formats.document import Document
-from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import atomically
-from django_pgbus.queues import wake
+from django_pgbus.runtime.execution.outcomes import WorkerStopping
+from django_pgbus.runtime.execution.runnable import scrubber_of
+from django_pgbus.storage.formats.document import Document
+from django_pgbus.storage.jobs.outcomes import NewJob
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import atomically
+from django_pgbus.storage.queues import wake
 from django_pgbus.tasks import create, default_keys, middleware
 from django_pgbus.tasks.masking import parameters_with_secrets
 from django_pgbus.tasks.task import with_sensitive

@@ -11,10 +11,10 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs.constraints import Constraints, parse_or_empty
-from django_pgbus.postgres.values import numbers
-from django_pgbus.queues.message import Delivery
-from django_pgbus.queues.requirements import ORDERED
+from django_pgbus.storage.jobs.constraints import Constraints, parse_or_empty
+from django_pgbus.storage.postgres.values import numbers
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.queues.requirements import ORDERED
 from django_pgbus.workflows import children_sql, mailbox
 
 SUCCEEDED: Final = "succeeded"

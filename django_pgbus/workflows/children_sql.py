@@ -9,8 +9,8 @@ dead letter) has left its batch.
 from merging a subquery into the query around it, so that the subquery stays a lookup by index.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import restarted_as
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import restarted_as
 
 # Run this last in the transaction that enqueues children. Unlike the FOR KEY SHARE of a stored step, FOR SHARE conflicts
 # with a cancel request. So either this statement sees the request, or the request waits and then finds the children.

@@ -16,13 +16,13 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
-from django_pgbus.jobs import constraints
-from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres.idle_transactions import atomically
-from django_pgbus.postgres.values import numbers
-from django_pgbus.queues import wake
-from django_pgbus.queues.message import Delivery
-from django_pgbus.queues.walking import JOB_TABLES, Walk
+from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.jobs.outcomes import NewJob
+from django_pgbus.storage.postgres.idle_transactions import atomically
+from django_pgbus.storage.postgres.values import numbers
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.queues.walking import JOB_TABLES, Walk
 from django_pgbus.tasks import create
 from django_pgbus.workflows import compensations_sql as sql
 

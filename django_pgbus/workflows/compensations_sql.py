@@ -7,7 +7,7 @@ Each has a row in `pgbus_compensations` and a step in `pgbus_steps`, both under 
 `job_id = ANY (ARRAY[x])` means `job_id = x`. It rules out merge and hash joins, which could read a whole index or table.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.workflows.sql import FENCE
 
 ADD = Statement(

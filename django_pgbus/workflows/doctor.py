@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from django_pgbus.plugins.findings import Finding, Findings, Grade
-from django_pgbus.queues.stats import Count
+from django_pgbus.runtime.plugins.findings import Finding, Findings, Grade
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.workflows import stats
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from django_pgbus.execution import threads
+from django_pgbus.runtime.execution import threads
 
 # How long an error that is still in another thread's pool call gets to leave it. After that, it counts as caught there.
 PROPAGATION_SECONDS: Final = 0.1

@@ -31,7 +31,7 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Final, NamedTuple
 
-from django_pgbus.formats.payload import decode_result
+from django_pgbus.storage.formats.payload import decode_result
 from django_pgbus.utils.locking import InterruptSafeLock
 from django_pgbus.workflows import patience
 from django_pgbus.workflows.failures import Turn

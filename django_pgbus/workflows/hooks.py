@@ -1,15 +1,15 @@
-"""What workflows and chains do when the engine calls them. See `jobs/hooks.py`."""
+"""What workflows and chains do when the engine calls them. See `storage/jobs/hooks.py`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from django_pgbus.execution import scope
-from django_pgbus.jobs import operations
-from django_pgbus.jobs.outcomes import EndedJob, NewJob, Rescheduled
-from django_pgbus.postgres.values import in_pages
-from django_pgbus.queues import wake
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution import scope
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.jobs.outcomes import EndedJob, NewJob, Rescheduled
+from django_pgbus.storage.postgres.values import in_pages
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks import create
 from django_pgbus.workflows import advancing, children, compensations, mailbox, waking
 

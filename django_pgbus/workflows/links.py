@@ -12,8 +12,8 @@ import json
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.formats.document import chain_member, has_chain
-from django_pgbus.formats.payload import decode
+from django_pgbus.storage.formats.document import chain_member, has_chain
+from django_pgbus.storage.formats.payload import decode
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, shown_call
 

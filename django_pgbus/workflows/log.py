@@ -5,7 +5,7 @@ from __future__ import annotations
 from logging import WARNING
 
 from django_pgbus import signals
-from django_pgbus.log import log_line
+from django_pgbus.runtime.log import log_line
 
 log_line(
     signals.workflow_messages_expired,

@@ -19,7 +19,7 @@ from django.db.models import F, Model, QuerySet
 from django.utils.encoding import is_protected_type
 
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.progress.reporting import report_progress
+from django_pgbus.runtime.progress.reporting import report_progress
 from django_pgbus.workflows.run import WorkflowRun, current_run, require_name
 from django_pgbus.workflows.steps import astep, refusing_uncovered_writes, step
 

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
-from django_pgbus.queues.message import Delivery
-from django_pgbus.queues.purging import Bookmark, next_batch
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.queues.purging import Bookmark, next_batch
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.utils.durations import as_seconds
 from django_pgbus.workflows import mailbox_sql

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from django_pgbus.plugins.families import Metric, Readings, Section
+from django_pgbus.runtime.plugins.families import Metric, Readings, Section
 from django_pgbus.workflows import stats
 
 WAITING: Final = Metric(

@@ -10,9 +10,9 @@ from typing import Final, TypeVar
 from django.db import Error, connections
 
 from django_pgbus.conf import database
-from django_pgbus.execution import aborting, shortages, timeouts
-from django_pgbus.postgres.retrying import MAX_BUSY_SECONDS, is_connection_loss, is_temporary
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution import aborting, shortages, timeouts
+from django_pgbus.storage.postgres.retrying import MAX_BUSY_SECONDS, is_connection_loss, is_temporary
+from django_pgbus.storage.queues.message import Delivery
 
 T = TypeVar("T")
 

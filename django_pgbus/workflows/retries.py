@@ -15,11 +15,11 @@ from dataclasses import replace
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.execution import backoff
-from django_pgbus.execution.outcomes import UncountedStepRetry
-from django_pgbus.execution.runnable import Invocation, load
-from django_pgbus.jobs import hooks
-from django_pgbus.postgres.idle_transactions import idle_timeout
+from django_pgbus.runtime.execution import backoff
+from django_pgbus.runtime.execution.outcomes import UncountedStepRetry
+from django_pgbus.runtime.execution.runnable import Invocation, load
+from django_pgbus.storage.jobs import hooks
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.workflows.outages import with_reconnects
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING

@@ -37,10 +37,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from asgiref.sync import sync_to_async
 from django.db import Error
 
-from django_pgbus.execution.awaiting import main_task, main_task_of
-from django_pgbus.execution.outcomes import StepPending
-from django_pgbus.execution.runnable import load
-from django_pgbus.jobs.outcomes import AwaitedStep
+from django_pgbus.runtime.execution.awaiting import main_task, main_task_of
+from django_pgbus.runtime.execution.outcomes import StepPending
+from django_pgbus.runtime.execution.runnable import load
+from django_pgbus.storage.jobs.outcomes import AwaitedStep
 from django_pgbus.utils import internals
 from django_pgbus.workflows import mailbox, patience
 from django_pgbus.workflows.activity import blocking_method, is_working

@@ -37,8 +37,8 @@ from django.utils.datastructures import MultiValueDict
 from django.utils.functional import Promise
 
 from django_pgbus.exceptions import InvalidPayload, WorkflowError
-from django_pgbus.execution import scope
-from django_pgbus.execution.timeouts import INTERRUPTS
+from django_pgbus.runtime.execution import scope
+from django_pgbus.runtime.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.credentials import is_certain_credential
 from django_pgbus.workflows.run import encode_value
 

@@ -5,8 +5,8 @@ A run still holds its job if the job's row has a lease, and the run's `delivery`
 microseconds). Writes are fenced: they check this, and take a lock that keeps it true until the transaction ends.
 """
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import with_merge_flag
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import with_merge_flag
 
 # Reads all steps of a job, or only the one with `name`. The columns are the fields of `store.Checkpoint`, in their order.
 LOAD = Statement(

@@ -1,4 +1,4 @@
-"""Read-only queries about workflows. Names, keys and values are not masked; `reporting/job/` does that."""
+"""Read-only queries about workflows. Names, keys and values are not masked; `operations/reporting/job/` does that."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.workflows import stats_sql
 from django_pgbus.workflows.mailbox import RESERVED_PREFIX
 

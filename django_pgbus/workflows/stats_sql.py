@@ -6,7 +6,7 @@ which the job's steps started. `OFFSET 0` keeps the planner from turning a subqu
 lookup for each row. `IS TRUE` keeps the planner from choosing an index for a condition.
 """
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
 
 # Reads a page of `limit` steps from position `start`, or the last page if there is no such step. It adds the first

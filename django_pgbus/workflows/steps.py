@@ -24,20 +24,20 @@ from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, trans
 from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, Snooze, WorkflowError
-from django_pgbus.execution import scope, shortages, stop_signal
-from django_pgbus.execution.awaiting import main_task
-from django_pgbus.execution.backoff import try_later_in
-from django_pgbus.execution.executor import MAX_CONFLICT_TRIES
-from django_pgbus.execution.outcomes import is_rejected_data
-from django_pgbus.execution.reporting import masked
-from django_pgbus.execution.timeouts import INTERRUPTS
-from django_pgbus.postgres.cleanup import restore_connections
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.pinning import pinned_connection
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
-from django_pgbus.postgres.sql_text import command_of
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import scope, shortages, stop_signal
+from django_pgbus.runtime.execution.awaiting import main_task
+from django_pgbus.runtime.execution.backoff import try_later_in
+from django_pgbus.runtime.execution.executor import MAX_CONFLICT_TRIES
+from django_pgbus.runtime.execution.outcomes import is_rejected_data
+from django_pgbus.runtime.execution.reporting import masked
+from django_pgbus.runtime.execution.timeouts import INTERRUPTS
 from django_pgbus.signals import report_error
+from django_pgbus.storage.postgres.cleanup import restore_connections
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.pinning import pinned_connection
+from django_pgbus.storage.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
+from django_pgbus.storage.postgres.sql_text import command_of
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks import results, tenant_ids
 from django_pgbus.tasks.backend import is_of_other_backend
 from django_pgbus.tasks.job_credentials import JobCredentials

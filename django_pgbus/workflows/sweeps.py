@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from django_pgbus.batches.sweeps import BatchWalker
-from django_pgbus.postgres.values import numbers
-from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.queues.walking import JOB_TABLES, Walk
+from django_pgbus.storage.postgres.values import numbers
+from django_pgbus.storage.queues.sweeps import Sweep
+from django_pgbus.storage.queues.walking import JOB_TABLES, Walk
 from django_pgbus.workflows import children, compensations, hooks, mailbox, sql, waking
 
 STEPS_PER_STATEMENT: Final = 10_000

@@ -18,10 +18,10 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowError
-from django_pgbus.formats import payload
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.values import from_microseconds
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.values import from_microseconds
 from django_pgbus.tasks import middleware, tenant_keys
 from django_pgbus.utils.durations import as_seconds
 from django_pgbus.utils.reprs import short_repr

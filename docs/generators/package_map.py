@@ -32,20 +32,20 @@ QUESTIONS_INTRO = "Read the files of a row from left to right. Their docstrings 
 # Each paragraph is a question on one line, followed by its answer.
 QUESTIONS = """
 Where is a job created?
-`create()` in `tasks/create.py`. `formats/document.py` builds its payload.
+`create()` in `tasks/create.py`. `storage/formats/document.py` builds its payload.
 
 Where does a job end?
-`jobs/end.py` stores the outcome of a run and has `end()`. `jobs/operations.py` cancels.
+`storage/jobs/end.py` stores the outcome of a run and has `end()`. `storage/jobs/operations.py` cancels.
 
 Where is a limit checked?
 `limits/admission.py` at enqueue, and `limits/acquiring.py` just before the job runs
 
 Where is a job claimed?
-`worker/loops/consumer.py` decides when, `worker/claiming/claims.py` how many, `queues/claimer.py` claims, and `CLAIM`
-in `queues/claim_sql.py` is the SQL.
+`worker/loops/consumer.py` decides when, `worker/claiming/claims.py` how many, `storage/queues/claimer.py` claims, and `CLAIM`
+in `storage/queues/claim_sql.py` is the SQL.
 
 Where does a job run?
-`worker/pools/threads.py`, `worker/pools/coroutines.py` or `worker/pools/child.py`, then `execution/executor.py`
+`worker/pools/threads.py`, `worker/pools/coroutines.py` or `worker/pools/child.py`, then `runtime/execution/executor.py`
 
 Which processes and threads does a worker have?
 `worker/__init__.py`, `worker/loops/__init__.py`, and `worker/pools/__init__.py` for the process pool
@@ -54,32 +54,32 @@ When and how does a worker process exit?
 `worker/exit_watch.py` decides when, and `worker/draining.py` shuts it down.
 
 How does a worker learn of a job?
-`queues/wake.py` notifies, and `worker/claiming/finder.py` reads the notifications and polls.
+`storage/queues/wake.py` notifies, and `worker/claiming/finder.py` reads the notifications and polls.
 `worker/claiming/turns.py` decides which process claims, and `worker/claiming/fast_poll.py` how often.
 
 When is an outcome stored?
 `worker/loops/completer.py`
 
 What follows a failure?
-`execution/deciding.py` chooses a retry, a wait or a dead letter. `execution/concluding.py` reports every ending, with
-the signals in `execution/endings.py`.
+`runtime/execution/deciding.py` chooses a retry, a wait or a dead letter. `runtime/execution/concluding.py` reports every ending, with
+the signals in `runtime/execution/endings.py`.
 
 Where do I keep state about a run?
-In the module that owns it. `queues/run_state.py` explains how it reaches a child of the process pool.
+In the module that owns it. `storage/queues/run_state.py` explains how it reaches a child of the process pool.
 
 Where is a renamed task or handler resolved?
-`releases/renames.py`
+`storage/releases/renames.py`
 
 Where is a rename without an alias noticed?
-`releases/lookalikes.py`
+`storage/releases/lookalikes.py`
 
 Where is middleware applied?
-`tasks/middleware.py` captures context such as the active language at enqueue, and `execution/wrapping.py` wraps the
+`tasks/middleware.py` captures context such as the active language at enqueue, and `runtime/execution/wrapping.py` wraps the
 run.
 
 What is patched?
-`patches.py` has the table, which [Patches](../docs/architecture/patches.md) shows. `execution/threads.py` and
-`isolation/` have most of the wrappers.
+`runtime/patches.py` has the table, which [Patches](../docs/architecture/patches.md) shows. `runtime/execution/threads.py` and
+`runtime/isolation/` have most of the wrappers.
 
 How do updates reach a browser?
 `live/responses.py` sends them, `live/hub.py` shares the connections, and `live/positions.py` reads a stream in order.
@@ -95,15 +95,15 @@ How does a rate limit work?
 transactions, and `limits/rate/starts.py` the timing.
 
 How does a circuit breaker work?
-`breakers/__init__.py` explains it. `breakers/hooks.py` decides about a job, and `breakers/state.py` changes a key's
+`limits/breakers/__init__.py` explains it. `limits/breakers/hooks.py` decides about a job, and `limits/breakers/state.py` changes a key's
 row.
 
 What does a timeout do?
-`execution/timeouts.py` raises `TaskTimeout` in a sync job's thread. `execution/awaiting.py` cancels an async job.
+`runtime/execution/timeouts.py` raises `TaskTimeout` in a sync job's thread. `runtime/execution/awaiting.py` cancels an async job.
 `worker/supervisor/hard_timeouts.py` deals with a process that cannot stop the job itself.
 
 What stops a run that has lost its lease?
-`execution/timeouts.py` and `worker/lost_runs.py`. `utils/interrupts.py` keeps every interrupt out of log calls.
+`runtime/execution/timeouts.py` and `worker/lost_runs.py`. `utils/interrupts.py` keeps every interrupt out of log calls.
 
 How does a [workflow](../docs/architecture/workflows.md) run?
 `workflows/run.py`, `workflows/steps.py`, `workflows/sql.py`
@@ -131,14 +131,14 @@ What does the database do by itself?
 `migrations/` defines the [triggers](../docs/architecture/tables.md#triggers).
 
 How are jobs searched?
-`reporting/scan.py` reads the job tables in bounded steps, and `reporting/search_text.py` decides on masked values
+`operations/reporting/scan.py` reads the job tables in bounded steps, and `operations/reporting/search_text.py` decides on masked values
 whether a job matches.
 
 What happens after a crash?
-`worker/supervisor/recovery.py`, `jobs/recover.py`
+`worker/supervisor/recovery.py`, `storage/jobs/recover.py`
 
 Where do I add an operator's action?
-`actions/base.py` (one object) or `actions/jobs/` (jobs) defines it once. `admin/common/objects.py` and
+`operations/actions/base.py` (one object) or `operations/actions/jobs/` (jobs) defines it once. `admin/common/objects.py` and
 `management/cli/base.py` render an action on one object.
 
 Where do I add a subcommand of `manage.py pgbus`?

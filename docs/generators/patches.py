@@ -1,4 +1,4 @@
-"""Build the two pages of patches from `patches.py`: one for users, and one with the reasons for maintainers."""
+"""Build the two pages of patches from `runtime/patches.py`: one for users, and one with the reasons for maintainers."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ those uses and the private names that pgbus reads."""
 
 def page() -> str:
     from django_pgbus.conf import PATCH_GROUPS
-    from django_pgbus.patches import PATCHES
+    from django_pgbus.runtime.patches import PATCHES
 
     rows = []
     for group in (*PATCH_GROUPS, None):
@@ -94,7 +94,7 @@ def page() -> str:
 
 
 def internals_page() -> str:
-    from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES, When
+    from django_pgbus.runtime.patches import HOOKS, ON_OBJECTS, PATCHES, When
 
     parts = [INTERNALS_INTRO]
     for when in When:

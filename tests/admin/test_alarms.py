@@ -13,12 +13,12 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.doctor import checklist, problems
 from django_pgbus.models import DeadLetter, Election, Worker
-from django_pgbus.plugins.findings import Finding, Grade
-from django_pgbus.queues import stats as queue_stats
-from django_pgbus.reporting import health
-from django_pgbus.reporting.health import Problem, health_report
+from django_pgbus.operations.doctor import checklist, problems
+from django_pgbus.operations.reporting import health
+from django_pgbus.operations.reporting.health import Problem, health_report
+from django_pgbus.runtime.plugins.findings import Finding, Grade
+from django_pgbus.storage.queues import stats as queue_stats
 from tests.support import rows
 from tests.support.factories import (
     ConsumerGroupFactory,

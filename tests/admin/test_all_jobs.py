@@ -16,8 +16,8 @@ from django.urls import reverse
 from django_pgbus.admin.common import limits
 from django_pgbus.admin.jobs import paging
 from django_pgbus.admin.jobs import tabs as job_tabs
-from django_pgbus.jobs import stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from django_pgbus.storage.jobs import stats
 from tests.admin.conftest import Login, Places
 from tests.admin.seeding import seed
 from tests.support import rows

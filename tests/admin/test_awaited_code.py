@@ -10,8 +10,8 @@ from django.test import Client
 
 from django_pgbus.admin.jobs.paging import PER_PAGE
 from django_pgbus.models import BlockedExecution
-from django_pgbus.releases.needs import Need
-from django_pgbus.reporting.health import health_report
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.storage.releases.needs import Need
 from tests.admin.conftest import Login
 from tests.support.factories import BlockedExecutionFactory
 

@@ -138,8 +138,8 @@ def slow(*args: Any, **kwargs: Any) -> Any:
 
 
 def test_a_page_that_times_out_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.queues.stats.names", slow)
-    monkeypatch.setattr("django_pgbus.queues.stats.queues", slow)
+    monkeypatch.setattr("django_pgbus.storage.queues.stats.names", slow)
+    monkeypatch.setattr("django_pgbus.storage.queues.stats.queues", slow)
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):
         response = admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query))
         assert response.status_code == 503

@@ -8,9 +8,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.queues.models import DeadLetter
-from django_pgbus.reporting.job import MAX_NEIGHBOURS
-from django_pgbus.reporting.search import JobFilter, find
+from django_pgbus.operations.reporting.job import MAX_NEIGHBOURS
+from django_pgbus.operations.reporting.search import JobFilter, find
+from django_pgbus.storage.queues.models import DeadLetter
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, ignore_previous
 from tests.admin.hostile import EVIL

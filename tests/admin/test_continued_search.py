@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.admin.jobs import paging
-from django_pgbus.reporting import scan
+from django_pgbus.operations.reporting import scan
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, BlockedExecutionFactory, MessageFactory
 

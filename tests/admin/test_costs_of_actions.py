@@ -9,11 +9,11 @@ import pytest
 from django.test import Client
 
 from django_pgbus import task
-from django_pgbus.actions import jobs as job_actions
-from django_pgbus.doctor import queues as doctor_queues
-from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.models import Delayed
-from django_pgbus.reporting import external
+from django_pgbus.operations.actions import jobs as job_actions
+from django_pgbus.operations.doctor import queues as doctor_queues
+from django_pgbus.operations.reporting import external
+from django_pgbus.storage.jobs.constraints import Constraints
 from tests.support import rows
 from tests.support.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory, SlotFactory
 from tests.support.terminal import document, pgbus

@@ -13,11 +13,11 @@ from django.urls import reverse
 
 from django_pgbus.admin.errors import page
 from django_pgbus.admin.jobs import selection
-from django_pgbus.execution.runnable import load_path
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.reporting import errors, search
-from django_pgbus.reporting.errors import error_groups
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting import errors, search
+from django_pgbus.operations.reporting.errors import error_groups
+from django_pgbus.operations.reporting.search import JobFilter
+from django_pgbus.runtime.execution.runnable import load_path
 from django_pgbus.tasks.masking import MASK
 from tests.support import rows
 from tests.support.factories import DeadLetterFactory, DelayedFactory, RunCountFactory

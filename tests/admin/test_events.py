@@ -24,13 +24,13 @@ from django_pgbus.admin.events import UNBIND
 from django_pgbus.admin.jobs.labels import SKIP_REASON_BY_NOTE
 from django_pgbus.events import stats, stats_sql
 from django_pgbus.events.text_ids import id_from_text
-from django_pgbus.formats.document import with_external_id
-from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message, Subscription
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.stats import Count
-from django_pgbus.releases.needs import Need
-from django_pgbus.reporting import job_status
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.storage.formats.document import with_external_id
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.stats import Count
+from django_pgbus.storage.releases.needs import Need
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login

@@ -11,10 +11,10 @@ from django.db import OperationalError, connection
 from django.test import AsyncClient
 from django.urls import reverse
 
-from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.models import DeadLetter
-from django_pgbus.reporting import export, search
-from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.operations.reporting import export, search
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.storage.jobs.outcomes import EXPIRED
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, DeadLetterFactory, MessageFactory
 from tests.support.terminal import pgbus

@@ -15,9 +15,9 @@ from django_pgbus.admin.entries import MAX_QUERY_CHARACTERS
 from django_pgbus.admin.errors import page as errors_page
 from django_pgbus.admin.jobs import paging
 from django_pgbus.models import Archived, Batch, BlockedExecution
-from django_pgbus.postgres.keys import stored
-from django_pgbus.reporting import search
-from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.operations.reporting import search
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.storage.postgres.keys import stored
 from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
@@ -103,7 +103,7 @@ def test_the_hash_of_a_secret_key_confirms_no_guess(admin_client):
 
 @pytest.mark.parametrize("text", [f"{__name__}.send_notice", "SEND_NOTICE"])
 def test_a_named_handler_is_found_by_its_path(text, admin_client, monkeypatch):
-    monkeypatch.setattr("django_pgbus.reporting.scan.FIRST_STEP_ROWS", 1)  # Later steps preselect in SQL.
+    monkeypatch.setattr("django_pgbus.operations.reporting.scan.FIRST_STEP_ROWS", 1)  # Later steps preselect in SQL.
     jobs = [make(**rows.event(task=NAME)).pk for make in (MessageFactory, DeadLetterFactory, ArchivedFactory)]
     MessageFactory(**rows.event())
     SubscriptionFactory(handler=NAME, pattern="finding.more")

@@ -7,8 +7,8 @@ from django.contrib.auth.models import Permission
 from django.urls import reverse
 
 from django_pgbus import task, workflows
-from django_pgbus.execution import runnable
 from django_pgbus.models import DeadLetter, Message
+from django_pgbus.runtime.execution import runnable
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.support.factories import BlockedExecutionFactory

@@ -8,10 +8,10 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import Limit, Unique, task
-from django_pgbus.jobs import operations
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.reporting import forcing, health
-from django_pgbus.reporting.job import read_job
+from django_pgbus.operations.reporting import forcing, health
+from django_pgbus.operations.reporting.job import read_job
+from django_pgbus.storage.jobs import operations
 from tests.insights.rows import a_row
 from tests.support import rows
 from tests.support.factories import BlockedExecutionFactory, RunningMessageFactory, WorkerFactory

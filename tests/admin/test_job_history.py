@@ -8,8 +8,8 @@ from django.urls import reverse
 from django.utils import translation
 
 from django_pgbus.admin.jobs.results import log_changes
-from django_pgbus.jobs import stats
 from django_pgbus.models import Batch, Delayed
+from django_pgbus.storage.jobs import stats
 from tests.support.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory
 
 pytestmark = pytest.mark.django_db

@@ -9,9 +9,9 @@ from django.urls import reverse
 
 from django_pgbus import pause_queue
 from django_pgbus.admin.common import formatting
-from django_pgbus.progress import reporting
-from django_pgbus.queues import stats
-from django_pgbus.queues.message import ProgressReport
+from django_pgbus.runtime.progress import reporting
+from django_pgbus.storage.queues import stats
+from django_pgbus.storage.queues.message import ProgressReport
 from tests.support.queueing import claim_one, complete, dead_letter, put
 
 pytestmark = pytest.mark.django_db

@@ -10,11 +10,11 @@ from django.urls import reverse
 from django.utils import timezone
 
 from django_pgbus import Limit, concurrency, ensures_uniqueness, task
-from django_pgbus.jobs import recover
-from django_pgbus.jobs import stats as job_stats
 from django_pgbus.models import BlockedExecution, Delayed, Slot, UniquenessKey
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
-from django_pgbus.reporting.health.locks import stuck_keys
+from django_pgbus.operations.reporting.health.locks import stuck_keys
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs import stats as job_stats
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from tests.support.constrained import claim_and_pick_up, enqueue, make_parked_due, one, parked, slots
 from tests.support.guards import started
 from tests.support.locks_page import address, confirm, limited, message_texts, unique_rows

@@ -14,8 +14,8 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from django_pgbus.admin.common import limits
-from django_pgbus.postgres.sql import ESTIMATE
-from django_pgbus.reporting import job_status
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.storage.postgres.sql import ESTIMATE
 from tests.admin.conftest import Login, Places
 from tests.admin.job_lists import found, listed, states
 from tests.support import rows, terminal
@@ -87,7 +87,7 @@ def test_each_filter_choice_selects_its_rows(model: str, field: str, make: Any, 
 def test_filters_select_the_same_jobs_with_and_without_their_index(
     most: int, admin_client: Client, monkeypatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
+    monkeypatch.setattr("django_pgbus.operations.reporting.scan.MAX_LINKED_ROWS", most)
     makers = (MessageFactory, DelayedFactory, BlockedExecutionFactory, DeadLetterFactory, ArchivedFactory)
     event = uuid.uuid4()
     members = [make(batch_id=7).pk for make in makers]

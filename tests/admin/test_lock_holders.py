@@ -10,13 +10,13 @@ from django.contrib.admin import site
 from django.urls import reverse
 from django.utils.html import strip_tags
 
-from django_pgbus.actions.keys import RELEASE
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, Subscription, UniquenessKey
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency, pgbus_locks
 from django_pgbus.observability.mcp.tools.why import pgbus_why
-from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.reporting import formatting, health, notes
+from django_pgbus.operations.actions.keys import RELEASE
+from django_pgbus.operations.reporting import formatting, health, notes
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from tests.admin.job_lists import listed
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, one, unique

@@ -15,12 +15,12 @@ from django.urls import reverse
 from django.utils import timezone
 
 from django_pgbus import set_concurrency_limit
-from django_pgbus.actions.keys import DISCARD_LOCK
-from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
-from django_pgbus.postgres.keys import shown as shown_name
-from django_pgbus.postgres.keys import stored
-from django_pgbus.reporting.keys import concurrency_keys
+from django_pgbus.operations.actions.keys import DISCARD_LOCK
+from django_pgbus.operations.reporting.keys import concurrency_keys
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.postgres.keys import shown as shown_name
+from django_pgbus.storage.postgres.keys import stored
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique

@@ -10,13 +10,13 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus.actions import keys as key_actions
-from django_pgbus.actions.rerun import RERUN
-from django_pgbus.jobs import blocked_executions
 from django_pgbus.management.cli import locks as locks_command
 from django_pgbus.models import BlockedExecution, Delayed
-from django_pgbus.reporting import formatting, parked_summary
-from django_pgbus.reporting import keys as key_names
+from django_pgbus.operations.actions import keys as key_actions
+from django_pgbus.operations.actions.rerun import RERUN
+from django_pgbus.operations.reporting import formatting, parked_summary
+from django_pgbus.operations.reporting import keys as key_names
+from django_pgbus.storage.jobs import blocked_executions
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
 from tests.admin.key_tasks import TOKEN, call, download, in_order, secretive

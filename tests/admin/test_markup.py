@@ -12,7 +12,7 @@ from django.test import Client
 from django.urls import reverse
 from django.utils.safestring import mark_safe
 
-from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.storage.jobs.outcomes import NewJob
 from tests.admin.hostile import SHORT
 from tests.support import rows
 from tests.support.factories import (

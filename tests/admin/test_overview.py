@@ -19,9 +19,9 @@ from django.utils.safestring import mark_safe
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.overview import reading
 from django_pgbus.models import DeadLetter, EntryException, StreamLog
-from django_pgbus.postgres.stats import TableStats
-from django_pgbus.reporting import health
-from django_pgbus.reporting.health import OpenTransaction
+from django_pgbus.operations.reporting import health
+from django_pgbus.operations.reporting.health import OpenTransaction
+from django_pgbus.storage.postgres.stats import TableStats
 from tests.admin.conftest import Login, Places
 from tests.support import rows
 from tests.support.factories import (

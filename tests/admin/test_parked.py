@@ -12,8 +12,8 @@ from django.contrib.admin.models import LogEntry
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
+from django_pgbus.storage.jobs.constraints import texts_for
 from tests.admin.conftest import Places
 from tests.admin.job_lists import decide, found, listed, select, states, told
 from tests.support import rows
@@ -217,7 +217,7 @@ def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_clie
 def test_the_kind_filter_lists_all_jobs_of_a_rare_or_a_common_kind(
     admin_client: Client, monkeypatch, most: int
 ) -> None:
-    monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
+    monkeypatch.setattr("django_pgbus.operations.reporting.scan.MAX_LINKED_ROWS", most)
     BlockedExecutionFactory(key="a")
     waiting = [
         BlockedExecutionFactory(key=key, waits_for="key", parked_at=rows.now() - timedelta(minutes=ago)).pk

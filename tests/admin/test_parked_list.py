@@ -11,7 +11,7 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import resolve, reverse
 
-from django_pgbus.actions.jobs import CANCEL, RETRY
+from django_pgbus.operations.actions.jobs import CANCEL, RETRY
 from tests.admin.conftest import Login
 from tests.admin.job_lists import listed
 from tests.support import rows

@@ -52,7 +52,7 @@ def mark_entries():
 
 
 def mark_jobs(table):
-    execute(f"UPDATE {table} SET task = 'tests.jobs.noop', payload = %s WHERE event_id IS NULL", [CALL])
+    execute(f"UPDATE {table} SET task = 'tests.storage.jobs.noop', payload = %s WHERE event_id IS NULL", [CALL])
 
 
 def mark_events():
@@ -98,7 +98,7 @@ def test_the_payload_of_an_event(admin_client, login):
 @pytest.mark.release
 def test_the_arguments_of_a_schedule(admin_client, login):
     seed(200)
-    execute("UPDATE pgbus_schedules SET task = 'tests.jobs.noop', payload = %s", [CALL])
+    execute("UPDATE pgbus_schedules SET task = 'tests.storage.jobs.noop', payload = %s", [CALL])
     assert_needs(["view_schedule"], admin_client, login)
 
 

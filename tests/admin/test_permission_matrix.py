@@ -131,7 +131,7 @@ def _of_monitor(kind: Kind, who: Who, method: str) -> int:
     return 401 if who is Who.ANONYMOUS else 403
 
 
-NOOP: Final = "tests.jobs.noop"
+NOOP: Final = "tests.storage.jobs.noop"
 KINDS: Final = {
     "changelist": Kind.LIST,
     "change": Kind.FORM,

@@ -42,8 +42,8 @@ from django_pgbus.models import (
     UniquenessKey,
     Worker,
 )
-from django_pgbus.reporting.errors import error_groups
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting.errors import error_groups
+from django_pgbus.operations.reporting.search import JobFilter
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.support.factories import QueueStateFactory

@@ -8,8 +8,8 @@ from django.contrib.messages import get_messages
 from django.urls import reverse
 
 from django_pgbus.admin import queues
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
+from django_pgbus.storage.jobs import operations
 from tests.support.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory
 
 pytestmark = pytest.mark.django_db

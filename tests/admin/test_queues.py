@@ -12,7 +12,7 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.models import QueueState
-from django_pgbus.queues import stats
+from django_pgbus.storage.queues import stats
 from tests.admin.conftest import Login
 from tests.support import rows
 from tests.support.factories import (

@@ -16,15 +16,15 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus import workflows
-from django_pgbus.actions.jobs import REQUEUE, losses
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import selection
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.stats import interrupted_ids
-from django_pgbus.reporting.errors import error_groups
-from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.operations.actions.jobs import REQUEUE, losses
+from django_pgbus.operations.reporting.errors import error_groups
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.stats import interrupted_ids
 from django_pgbus.tasks import lifecycle
 from tests.admin.conftest import Login, Places
 from tests.admin.job_lists import decide, select, told

@@ -8,9 +8,9 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus.execution import runnable
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
-from django_pgbus.queues.stats import Count
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.stats import stream_states
 from django_pgbus.testing import consume_stream, deliver_published

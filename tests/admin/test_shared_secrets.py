@@ -11,9 +11,9 @@ from django_pgbus import TryLater, publish, subscribe
 from django_pgbus.events import declarations as event_declarations
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import runnable
 from django_pgbus.models import ConsumerGroup, DeadLetter, EntryException, Subscription
-from django_pgbus.releases import known
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.storage.releases import known
 from django_pgbus.streams import declarations as stream_declarations
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.tasks.masking import MASK

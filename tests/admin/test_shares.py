@@ -11,15 +11,15 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import limits_concurrency, task
-from django_pgbus.jobs import constraints
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.observability import demand
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency
 from django_pgbus.observability.mcp.tools.why import pgbus_why
-from django_pgbus.reporting import health, job_status, shares
-from django_pgbus.reporting.job_list import BY_TURN
-from django_pgbus.reporting.keys import concurrency_keys
+from django_pgbus.operations.reporting import health, job_status, shares
+from django_pgbus.operations.reporting.job_list import BY_TURN
+from django_pgbus.operations.reporting.keys import concurrency_keys
+from django_pgbus.storage.jobs import constraints
 from django_pgbus.tasks.masking import MASK
 from tests.admin.job_lists import found, listed
 from tests.support.constrained import enqueue, one, parked

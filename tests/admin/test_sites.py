@@ -196,7 +196,7 @@ def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: 
     def away() -> Any:
         raise OperationalError("the database system is shutting down")
 
-    monkeypatch.setattr("django_pgbus.queues.stats.queues", away)
+    monkeypatch.setattr("django_pgbus.storage.queues.stats.queues", away)
     text = index(admin_client)
     assert "Currently unavailable: queues." in text
     assert "Parked jobs" in text

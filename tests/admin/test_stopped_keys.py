@@ -17,8 +17,8 @@ from django_pgbus import Limit, circuit_breaker, set_concurrency_limit, set_rate
 from django_pgbus.exceptions import TryLater
 from django_pgbus.limits import stats
 from django_pgbus.models import BlockedExecution, DeadLetter, LimitOverride, Message, Semaphore, Slot
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
-from django_pgbus.reporting.health import Status, health_report
+from django_pgbus.operations.reporting.health import Status, health_report
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.masking import MASK
 from tests.admin.key_tasks import TOKEN, secretive
 from tests.observability.mcp.asking import ask

@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus.admin.timeline.steps import MAX_CHILDREN
-from django_pgbus.reporting.job import PAGE_SIZE, STEP_GROUPS
+from django_pgbus.operations.reporting.job import PAGE_SIZE, STEP_GROUPS
 from django_pgbus.workflows.models import StoredStep
 from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow
 from tests.admin.workflow_jobs import CARD, fulfil

@@ -8,8 +8,8 @@ import pytest
 from django.contrib.messages import get_messages
 from django.urls import reverse
 
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.job import read_job
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
 from tests.support import rows
 from tests.support.factories import MessageFactory, RunningMessageFactory, WorkerFactory

@@ -15,7 +15,7 @@ from django.urls import reverse
 from django_pgbus import cancel, task, workflows
 from django_pgbus.compat import InvalidTask
 from django_pgbus.models import DeadLetter, Delayed
-from django_pgbus.reporting.job import steps as masked_steps
+from django_pgbus.operations.reporting.job import steps as masked_steps
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import doctor, stats

@@ -6,7 +6,7 @@ import re
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from tests.support.sessions import execute
 
 ROWS = 6000  # in each table

@@ -20,7 +20,7 @@ import django
 import wrapt
 from django.conf import settings
 
-from django_pgbus import patches
+from django_pgbus.runtime import patches
 from tests.architecture import foreign
 
 SECONDS = 30
@@ -196,16 +196,16 @@ def sentry():
 
 
 def pgbus():
-    from django_pgbus.isolation import interception
+    from django_pgbus.runtime.isolation import interception
 
     interception.install()
 
 
 def threads(*order):
     set_up()
-    from django_pgbus.execution import scope
-    from django_pgbus.execution.threads import calling_job, job_began
-    from django_pgbus.queues.message import Delivery, current_job
+    from django_pgbus.runtime.execution import scope
+    from django_pgbus.runtime.execution.threads import calling_job, job_began
+    from django_pgbus.storage.queues.message import Delivery, current_job
 
     for library in order:
         globals()[library]()

@@ -17,8 +17,8 @@ from functools import cache
 import pytest
 from django.db import connection
 
-from django_pgbus.jobs.parked_sql import FIND_GIVING_WAY, GIVES_WAY_FROM
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.jobs.parked_sql import FIND_GIVING_WAY, GIVES_WAY_FROM
+from django_pgbus.storage.postgres import Statement
 from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
 from tests.support.enqueue_functions import overread_by_functions
 from tests.support.plans import explained
@@ -46,24 +46,24 @@ CASES = {
 
 EXEMPT = (
     # Only a worker's dedicated connections run these. See test_whole_tables.py.
-    "jobs.sql.ANY_WAITING",
+    "storage.jobs.sql.ANY_WAITING",
     "limits.rate.sql.DELETE_IDLE",
     "concurrency.sql.DELETE_UNUSED",
     "concurrency.sql.UNUSED",
-    "queues.claim_sql.POLL",
-    "queues.claim_sql.POLL_FOR_POOL",
-    "queues.lease_sql.ANY_LEASE_EXPIRED",
-    "queues.level_sql.DELETE_UNUSED_LEVELS",
+    "storage.queues.claim_sql.POLL",
+    "storage.queues.claim_sql.POLL_FOR_POOL",
+    "storage.queues.lease_sql.ANY_LEASE_EXPIRED",
+    "storage.queues.level_sql.DELETE_UNUSED_LEVELS",
     "worker.sql.IN_USE",
     # These go through the backlog on purpose, to purge or move a queue, or to list the jobs of a test.
     "contrib.celery.receiving_sql.REMAINING",
     "contrib.celery.sql.WAITING",
-    "jobs.sql.FIND_PURGEABLE",
+    "storage.jobs.sql.FIND_PURGEABLE",
     "testing.sql.*",
     # Only an operator's rewind sends this. No index has a job's topic, because every job would pay for it.
     "streams.routing_sql.JOBS_ABOVE",
     # Only `migrate` sends this, once, and it reads a limited number of rows.
-    "releases.sql.WAITING_TASKS",
+    "storage.releases.sql.WAITING_TASKS",
     # Pausing a rate key goes through all slots once, and so does a sweep during the pause.
     "limits.rate.sql.SLOTS_OF_PAUSED",
 )

@@ -15,7 +15,7 @@ import pytest
 
 PACKAGE = Path(__file__).parents[2] / "django_pgbus"
 # Names are compared by what they were imported from.
-BOUNDED = "django_pgbus.postgres.idle_transactions.idle_timeout"
+BOUNDED = "django_pgbus.storage.postgres.idle_transactions.idle_timeout"
 ATOMIC = {"django.db.transaction.atomic", "django.db.transaction.Atomic"}
 
 # This code serves requests, commands and tests. docs/guarantees.md promises no bound for those.
@@ -28,7 +28,7 @@ OUTSIDE_WORKERS = (
         "observability/readiness.py",
         "contrib/celery/display.py",
     ),
-    *("migrations/", "postgres/schema_changes.py", "contrib/celery/data_migrations.py"),
+    *("migrations/", "storage/postgres/schema_changes.py", "contrib/celery/data_migrations.py"),
     "testing/",
 )
 
@@ -36,24 +36,24 @@ OUTSIDE_WORKERS = (
 UNBOUNDED = [
     # The project's code runs inside, and may hold the GIL for longer than a lease. The first three set the timeout once
     # that code has returned.
-    "execution/executor.py: Executor._run_transactional",
+    "runtime/execution/executor.py: Executor._run_transactional",
     "streams/consuming/executing.py: _call_in_transaction",
     "workflows/steps.py: _run_atomic",
     "batches/batch.py: Batch.__enter__",
     "contrib/celery/receiving.py: Channel._offer",
     # These are savepoints in the caller's transaction.
     "batches/finish.py: open_batch",
-    "postgres/cleanup.py: savepoint_per_query.in_savepoint",
-    "releases/first_names.py: load",
+    "storage/postgres/cleanup.py: savepoint_per_query.in_savepoint",
+    "storage/releases/first_names.py: load",
     "streams/appending.py: _insert_with_retries",
     "observability/snapshot.py: ScrapeSnapshot.section",
     "worker/stats.py: _without_work",
     # Only a request to the admin calls this.
     "tasks/reruns.py: one_request_at_a_time",
     # This rolls back the blocks that a job has left open, and begins none.
-    "postgres/cleanup.py: _restore",
+    "storage/postgres/cleanup.py: _restore",
     # This applies `atomic()` and `idle_timeout()` as decorators.
-    "postgres/idle_transactions.py: atomically",
+    "storage/postgres/idle_transactions.py: atomically",
 ]
 
 
@@ -152,5 +152,7 @@ def test_the_removal_of_any_bound_is_noticed() -> None:
     ],
 )
 def test_only_one_form_is_accepted(code: str, *, is_accepted: bool) -> None:
-    imports = "from django.db import transaction\nfrom django_pgbus.postgres.idle_transactions import idle_timeout\n"
+    imports = (
+        "from django.db import transaction\nfrom django_pgbus.storage.postgres.idle_transactions import idle_timeout\n"
+    )
     assert (not unbounded_in(imports + code)) is is_accepted

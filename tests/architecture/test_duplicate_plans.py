@@ -3,10 +3,10 @@
 import pytest
 from django.db import connection
 
-from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.limits.newest import sql
 from django_pgbus.limits.newest.reading import PAGE_SIZE
-from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.postgres.own_connection import PIN_PLANS
 from django_pgbus.uniqueness.policy import Unique
 from tests.architecture.backlog import copy_tables
 from tests.support.plans import explained, explained_prepared

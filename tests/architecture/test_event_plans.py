@@ -16,8 +16,8 @@ from django_pgbus.events import sql as events_sql
 from django_pgbus.events import stats_sql
 from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.topics import compiled, lookups
-from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.postgres.values import texts
+from django_pgbus.storage.postgres.own_connection import PIN_PLANS
+from django_pgbus.storage.postgres.values import texts
 from tests.support.plans import explained, explained_prepared
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions

@@ -8,8 +8,8 @@ import pytest
 from django.db import connection
 
 from django_pgbus.models import Message
-from django_pgbus.queues import leases
-from django_pgbus.queues.claimer import Claimer
+from django_pgbus.storage.queues import leases
+from django_pgbus.storage.queues.claimer import Claimer
 from tests.settings import server_is_shared
 from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED, LEASE, claim, holding, put

@@ -45,18 +45,26 @@ def test_the_contracts_list_every_feature():
 
 # (file, added line, part of the report)
 VIOLATIONS = [
-    ("queues/queue.py", "import django_pgbus.worker", "queues is not allowed to import django_pgbus.worker"),
+    ("storage/queues/queue.py", "import django_pgbus.worker", "queues is not allowed to import django_pgbus.worker"),
     ("conf.py", "import django_pgbus.exceptions", "conf is not allowed to import django_pgbus.exceptions"),
     ("services/__init__.py", "", "not listed as layers: - django_pgbus.services"),
-    ("jobs/end.py", "import django_pgbus.progress.sql", "jobs is not allowed to import django_pgbus.progress"),
+    (
+        "storage/jobs/end.py",
+        "import django_pgbus.runtime.progress.sql",
+        "jobs is not allowed to import django_pgbus.runtime.progress",
+    ),
     ("events/topics.py", "import django_pgbus.streams", "events is not allowed to import django_pgbus.streams"),
     (
         "progress/store.py",
-        "import django_pgbus.doctor.checklist",
-        "progress is not allowed to import django_pgbus.doctor",
+        "import django_pgbus.operations.doctor.checklist",
+        "progress is not allowed to import django_pgbus.operations.doctor",
     ),
     ("worker/run.py", "import django_pgbus.batches.batch", "worker is not allowed to import django_pgbus.batches"),
-    ("queues/wake.py", "import django_pgbus.queues.models", "wake is not allowed to import django_pgbus.queues.models"),
+    (
+        "storage/queues/wake.py",
+        "import django_pgbus.storage.queues.models",
+        "wake is not allowed to import django_pgbus.storage.queues.models",
+    ),
     (
         "exceptions.py",
         "def late():\n    import django_pgbus.worker.models",

@@ -16,9 +16,9 @@ from unittest import mock
 import pytest
 
 from django_pgbus.conf import PATCH_GROUPS, problems
-from django_pgbus.execution import awaiting, threads
-from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import awaiting, threads
+from django_pgbus.runtime.patches import HOOKS, ON_OBJECTS, PATCHES
+from django_pgbus.storage.queues.message import current_job
 from tests.architecture import foreign
 from tests.support.factories import DeliveryFactory
 from tests.support.waiting import until
@@ -44,7 +44,7 @@ def test_the_list_of_foreign_names_is_complete():
     assert foreign.assignments(trees) == {
         "worker/django_setup.py settings.*",  # A worker process receives its supervisor's settings.
         "worker/django_setup.py settings.PGBUS",
-        "isolation/debugging.py sys.breakpointhook",  # a public hook, which Python offers to be assigned
+        "runtime/isolation/debugging.py sys.breakpointhook",  # a public hook, which Python offers to be assigned
     }
 
 
@@ -136,7 +136,7 @@ def test_the_setting_the_table_and_the_page_name_the_same_groups():
 
 
 def test_the_patches_that_separate_tenants_and_order_the_errors_of_steps_are_in_no_group():
-    needed = {"execution.threads:submit", "execution.threads:read_future"}
+    needed = {"runtime.execution.threads:submit", "runtime.execution.threads:read_future"}
     assert needed <= {patch.replace for patch in PATCHES if patch.group is None}
 
 

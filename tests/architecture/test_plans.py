@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.storage.postgres.own_connection import PIN_PLANS
 from tests.support.mutations import resolve_statement
 from tests.support.plans import explained_prepared
 from tests.support.queueing import COMMITTED

@@ -16,29 +16,29 @@ COMMAND = re.compile(
 
 EXCEPTIONS = {
     # They set up, watch or inspect a session.
-    "postgres/cancelling.py",
-    "postgres/listen.py",
-    "postgres/local_settings.py",
-    "postgres/optional_settings.py",
-    "postgres/own_connection.py",
-    "postgres/pooler.py",
-    "postgres/schema_changes.py",
-    "postgres/stall_detection.py",
-    "postgres/tenants.py",
+    "storage/postgres/cancelling.py",
+    "storage/postgres/listen.py",
+    "storage/postgres/local_settings.py",
+    "storage/postgres/optional_settings.py",
+    "storage/postgres/own_connection.py",
+    "storage/postgres/pooler.py",
+    "storage/postgres/schema_changes.py",
+    "storage/postgres/stall_detection.py",
+    "storage/postgres/tenants.py",
     # They put the name of a table into the statement at run time.
     "schedules/beat/sources.py",
     "streams/logs.py",
     "streams/partitions.py",
     # It has the fragments that the `sql` modules share.
-    "queues/fragments.py",
+    "storage/queues/fragments.py",
     # They show SQL to an operator, or recognise that of a job, and do not run it.
     "admin/overview/tables.py",
-    "doctor/indexes.py",
-    "doctor/permissions.py",
-    "doctor/schema.py",
-    "doctor/sequences.py",
-    "doctor/vacuum.py",
-    "postgres/session_state.py",
+    "operations/doctor/indexes.py",
+    "operations/doctor/permissions.py",
+    "operations/doctor/schema.py",
+    "operations/doctor/sequences.py",
+    "operations/doctor/vacuum.py",
+    "storage/postgres/session_state.py",
 }
 
 

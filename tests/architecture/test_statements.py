@@ -8,7 +8,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.contrib.celery.sending_sql import CREATE_HELD
-from django_pgbus.postgres import LOCK_ORDER, Statement
+from django_pgbus.storage.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams import logs
 from tests.support.factories import StreamLogFactory
 from tests.support.statements import all_statements, prepare, tables_locked

@@ -15,7 +15,7 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
     Yield the module, name and docstring of each function that changes the state of a job, a batch or a queue.
 
     These are the public functions with a `Locks:` line in the modules that begin transactions, or call an operation that
-    does. Outside `jobs/`, they must lock one of JOB_TABLES. Sweeps have a test of their own.
+    does. Outside `storage/jobs/`, they must lock one of JOB_TABLES. Sweeps have a test of their own.
     """
     for file in sorted(PACKAGE.rglob("*.py")):
         source = file.read_text(encoding="utf-8")
@@ -27,5 +27,5 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
             if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):
                 text = " ".join((ast.get_docstring(node) or "").split())
                 locks = LOCKS.search(text)
-                if locks and (file.parent == PACKAGE / "jobs" or JOB_TABLES.search(locks[1])):
+                if locks and (file.parent == PACKAGE / "storage" / "jobs" or JOB_TABLES.search(locks[1])):
                     yield ".".join(file.relative_to(PACKAGE).with_suffix("").parts), node.name, text

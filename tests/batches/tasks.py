@@ -6,7 +6,7 @@ from typing import Any
 
 from django_pgbus import current_batch, task
 from django_pgbus.models import Archived, Delayed, Message
-from tests.jobs import noop
+from tests.storage.jobs import noop
 
 FINISH = "tests.batches.tasks.finish"
 SUCCESS = "tests.batches.tasks.success"

@@ -34,10 +34,10 @@ from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Delayed, Message, UniquenessKey
 from django_pgbus.testing import run_enqueued
-from tests import jobs
 from tests.batches import tasks
 from tests.batches.tasks import CALLBACKS, called
-from tests.jobs import noop
+from tests.storage import jobs
+from tests.storage.jobs import noop
 from tests.support.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
 from tests.support.factories import BatchFactory
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter
@@ -490,7 +490,7 @@ def test_a_member_that_could_not_be_enqueued_for_its_own_batch_is_refused(member
     assert batch.progress().total == 0
 
 
-@pytest.mark.parametrize("member", [len, "tests.jobs.noop", None])
+@pytest.mark.parametrize("member", [len, "tests.storage.jobs.noop", None])
 def test_adding_something_other_than_a_task_is_refused(member):
     with Batch() as batch, pytest.raises(TypeError, match="expects a task"):
         batch.add(member)
@@ -749,7 +749,7 @@ def test_a_batch_that_is_dropped_drops_what_is_enqueued_in_its_block(policy):
         (other,) = enqueue_many(noop, [((), {})])
     assert (result.status.name, other.status.name, batch.id) == ("FAILED", "FAILED", None)
     assert isinstance(batch.refused, JobNotUnique)
-    assert (Row.objects.count(), Message.objects.filter(task="tests.jobs.noop").count()) == (1, 1)
+    assert (Row.objects.count(), Message.objects.filter(task="tests.storage.jobs.noop").count()) == (1, 1)
 
 
 def test_an_asynchronous_batch_that_is_dropped_says_so():
@@ -788,7 +788,7 @@ def test_a_long_key_is_kept_as_its_hash():
         ({"key": "a\x00"}, InvalidKey, "NUL"),
         ({"key": 5}, InvalidKey, "int"),
         ({"on_conflict": "raise"}, ValueError, "on_conflict"),
-        ({"on_finish": "tests.jobs.noop"}, InvalidTask, "on_finish"),
+        ({"on_finish": "tests.storage.jobs.noop"}, InvalidTask, "on_finish"),
         ({"on_success": lambda batch: None}, InvalidTask, "on_success"),
         ({"on_failure": unique}, InvalidTask, "plain task"),
         ({"on_failure": one}, InvalidTask, "plain task"),

@@ -21,13 +21,13 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from django_pgbus import Batch, BatchFinished, concurrency
 from django_pgbus.batches.sweeps import BatchFinisher
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.constrained import alone, one
 from tests.support.guards import skipping_promotion_check
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter, fail, requeue, requeue_expired, snooze

@@ -9,7 +9,7 @@ from django_pgbus import Batch
 from django_pgbus.batches import context
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.mutations import mutated_statement
 from tests.support.queueing import COMMITTED
 

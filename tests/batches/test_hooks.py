@@ -15,7 +15,7 @@ from django_pgbus.models import DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.batches.tasks import CALLBACKS, called
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.queueing import COMMITTED
 
 

@@ -19,10 +19,10 @@ from django_pgbus.brokers.inbox import RECEIVE_AGAIN, receiving, redrive
 from django_pgbus.brokers.inbox.dead_letters import unescaped
 from django_pgbus.brokers.transports import Incoming, get_transport
 from django_pgbus.exceptions import JobNotUnique, MessageRefused
-from django_pgbus.formats import document as job_options
-from django_pgbus.formats.document import context_in, headers_in
 from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Message, ReceivedMessage
 from django_pgbus.signals import message_rejected
+from django_pgbus.storage.formats import document as job_options
+from django_pgbus.storage.formats.document import context_in, headers_in
 from django_pgbus.streams import logs
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks import lifecycle, middleware

@@ -24,11 +24,11 @@ from django_pgbus.brokers.models import InboxState
 from django_pgbus.brokers.relays import relay
 from django_pgbus.brokers.transports import BrokerStatus, Outgoing, get_transport
 from django_pgbus.checks import check_project
-from django_pgbus.doctor import brokers as doctor
 from django_pgbus.observability import metrics
 from django_pgbus.observability.mcp.tools.health import pgbus_health
-from django_pgbus.plugins.findings import Grade
-from django_pgbus.reporting.health import health_report
+from django_pgbus.operations.doctor import brokers as doctor
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.runtime.plugins.findings import Grade
 from tests.support import rows
 from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
 from tests.support.ranges import empty_registries

@@ -12,8 +12,8 @@ from django_pgbus.brokers.inbox.loop import Fetcher
 from django_pgbus.brokers.inbox.state import KnownInbox
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.brokers.transports import Outgoing, close_transports, get_transport
-from django_pgbus.doctor import brokers as doctor
-from django_pgbus.plugins.findings import Grade
+from django_pgbus.operations.doctor import brokers as doctor
+from django_pgbus.runtime.plugins.findings import Grade
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
 from tests.brokers.inboxes import running, signals_logged

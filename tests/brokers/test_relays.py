@@ -38,9 +38,9 @@ from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.remote import STREAM, declare, shard_of
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.compat import InvalidTask
-from django_pgbus.doctor import streams as doctor
 from django_pgbus.exceptions import BrokerUnavailable
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.operations.reporting.masking import Code, Contents
 from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of

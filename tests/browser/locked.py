@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Any
 
 from django_pgbus.models import BlockedExecution, UniquenessKey
-from django_pgbus.postgres.keys import stored
+from django_pgbus.storage.postgres.keys import stored
 from tests.support import rows
 from tests.support.factories import (
     BlockedExecutionFactory,

@@ -7,9 +7,9 @@ from typing import Any
 
 from django.urls import reverse
 
-from django_pgbus.postgres.keys import stored
-from django_pgbus.reporting.errors import error_groups
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting.errors import error_groups
+from django_pgbus.operations.reporting.search import JobFilter
+from django_pgbus.storage.postgres.keys import stored
 from tests.browser.batched import Batches
 from tests.browser.incident import Incident
 from tests.browser.locked import LONG, ODD, LockedShop

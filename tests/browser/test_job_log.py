@@ -60,7 +60,7 @@ def test_read_the_last_line_of_a_failed_job(opened, complaints):
 
 
 def test_read_the_last_line_of_a_job_that_hangs(opened, monkeypatch):
-    monkeypatch.setattr("django_pgbus.joblogs.storing.LIVE_AFTER_SECONDS", 0.1)
+    monkeypatch.setattr("django_pgbus.runtime.joblogs.storing.LIVE_AFTER_SECONDS", 0.1)
     settle.enqueue(TOKEN, hangs=True)
     answered.clear()
     with a_worker():

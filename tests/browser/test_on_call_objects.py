@@ -11,10 +11,10 @@ from django_pgbus import schedule
 from django_pgbus.models import Message, QueueState
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.models import WorkflowMessage
-from tests import jobs
 from tests.admin.workflow_jobs import echoes
 from tests.browser import states
 from tests.browser.checks import faults, keep
+from tests.storage import jobs
 from tests.support import queueing
 
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]

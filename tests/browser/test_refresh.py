@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.models import EntryException
-from django_pgbus.reporting import errors
+from django_pgbus.operations.reporting import errors
 from tests.browser.checks import stop_clock
 from tests.browser.published import Published
 from tests.browser.streamed import Streamed

@@ -9,8 +9,8 @@ from types import NoneType, UnionType
 from typing import Literal, Union, get_args, get_origin, get_type_hints
 
 from django_pgbus import features
-from django_pgbus.jobs.constraints import Constraints, FailureTask
-from django_pgbus.queues import requirements
+from django_pgbus.storage.jobs.constraints import Constraints, FailureTask
+from django_pgbus.storage.queues import requirements
 
 EXAMPLES = {
     NoneType: [None],

@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import Lease, SlotHolder
 from django_pgbus.models import Semaphore
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.queues.stats import Count
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.support import rows
 from tests.support.constrained import claim_and_pick_up, enqueue, one_or_error, two
@@ -132,7 +132,7 @@ def test_a_missing_holder_is_unresponsive_since_an_unknown_time() -> None:
 
 def test_no_holder_is_unresponsive_right_after_a_server_start(monkeypatch: pytest.MonkeyPatch) -> None:
     from django_pgbus.limits import concurrency_stats_sql
-    from django_pgbus.postgres import Statement
+    from django_pgbus.storage.postgres import Statement
 
     for name in ("KEYS", "HOLDERS"):
         text = replaced(getattr(concurrency_stats_sql, name).sql, "interval '1 day'", "interval '1 s'")

@@ -6,7 +6,7 @@ from enum import Enum
 
 from django_pgbus import enqueue_many, limits_concurrency, task
 from django_pgbus.concurrency.policy import Limit
-from django_pgbus.postgres.values import numbers
+from django_pgbus.storage.postgres.values import numbers
 from tests.support.constrained import slots
 from tests.support.queueing import COMMITTED
 

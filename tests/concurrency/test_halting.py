@@ -7,12 +7,12 @@ import pytest
 from django_pgbus import Batch, GiveUp, Limit, enqueue_many, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
-from django_pgbus.execution import killed
-from django_pgbus.jobs import operations
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import DeadLetter
-from django_pgbus.queues import retention_sql
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.runtime.execution import killed
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues import retention_sql
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, gather, step

@@ -13,12 +13,12 @@ from django.db import OperationalError
 
 from django_pgbus import Batch, limits_concurrency, task
 from django_pgbus.concurrency import handover, sql
-from django_pgbus.execution.executor import Executor
-from django_pgbus.jobs import claim
-from django_pgbus.jobs.outcomes import Success
 from django_pgbus.models import Archived, Message, Slot
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Level
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.storage.jobs import claim
+from django_pgbus.storage.jobs.outcomes import Success
+from django_pgbus.storage.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.pools.queue_group import QueueGroup

@@ -20,9 +20,9 @@ from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.concurrency.tenants import DeclaredLimit
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.events.handlers import handlers
-from django_pgbus.jobs import constraints
 from django_pgbus.limits import checks
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, Slot
+from django_pgbus.storage.jobs import constraints
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.declarations import TASKS
 from django_pgbus.tasks.masking import MASK

@@ -11,10 +11,10 @@ from django_pgbus.concurrency import shares
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import runnable
-from django_pgbus.jobs import constraints
 from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.storage.jobs import constraints
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import deliver_published, run_enqueued

@@ -11,10 +11,10 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import cancel, enqueue_many, limits_concurrency, set_concurrency_limit, task
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from tests.support.constrained import make_parked_due, parked, slots
 from tests.support.handover import hand_over
 from tests.support.queueing import COMMITTED, claim, complete, fail, make_due, snooze

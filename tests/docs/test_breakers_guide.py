@@ -10,7 +10,7 @@ import pytest
 from django.utils.http import http_date
 
 from django_pgbus import TryLater
-from django_pgbus.breakers import hooks
+from django_pgbus.limits.breakers import hooks
 from django_pgbus.models import Archived, BlockedExecution
 from django_pgbus.tasks import lifecycle
 from tests.support.pages import blocks_of

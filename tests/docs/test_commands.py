@@ -23,13 +23,13 @@ from django.utils import timezone
 from django_pgbus import JobNotUnique, pause_queue, publish
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import runnable, shortages
 from django_pgbus.models import Archived, DeadLetter, EntryException, Message, QueueState, Slot, Subscription, Worker
-from django_pgbus.queues import operation_sql, stacks
+from django_pgbus.runtime.execution import runnable, shortages
+from django_pgbus.storage.queues import operation_sql, stacks
 from django_pgbus.tasks import registry
 from django_pgbus.worker.loops import completer
-from tests.releases.deployed import deployed  # noqa: F401
 from tests.schedules.support import empty_registry  # noqa: F401
+from tests.storage.releases.deployed import deployed  # noqa: F401
 from tests.support import constrained, stored
 from tests.support.factories import ElectionFactory, IdleWorkerFactory
 from tests.support.failing_writes import failing, recover

@@ -16,12 +16,12 @@ from django_pgbus import Event, Snooze, apublish, publish, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import Handler, handlers
 from django_pgbus.events.topics import compiled
-from django_pgbus.execution.executor import Executor, JobRun, Outcome
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs import end, outcomes
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Subscription
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.runtime.execution.executor import Executor, JobRun, Outcome
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.jobs import end, outcomes
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.message import Delivery, Level
 from django_pgbus.tasks.policy import Policy
 from tests.support.queueing import claim
 

@@ -9,10 +9,10 @@ from uuid import UUID
 from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import ProcessedEvent
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.storage.jobs import claim as job_claim
+from django_pgbus.storage.jobs.outcomes import PickedUp
+from django_pgbus.storage.queues.message import Delivery, Level
 from tests.support.queueing import claim
 from tests.support.sessions import execute
 

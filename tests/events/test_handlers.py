@@ -19,10 +19,10 @@ from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.exceptions import InvalidHandler, InvalidTopic
-from django_pgbus.execution import runnable
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, ProcessedEvent
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import masked_by_key
 from tests.events import examples
@@ -501,7 +501,7 @@ def in_module(module, function):
         (f"{__name__}.gone", f"The handler {__name__}.gone cannot be imported: .* has no 'gone'"),
         ("tests.events.examples.seen", "the list at that path is not subscribed to any topic. Was its @subscribe"),
         ("tests.events.examples.shouting", "the function at that path is not subscribed to any topic"),
-        ("tests.jobs.noop", "at that path is not subscribed to any topic"),
+        ("tests.storage.jobs.noop", "at that path is not subscribed to any topic"),
         ("", "is not the path of a handler"),
         ("no spaces.please", "is not the path of a handler"),
         ("tests.events.examples.Notes.handle", "the function at that path is not subscribed to any topic"),

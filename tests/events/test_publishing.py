@@ -23,7 +23,7 @@ from django_pgbus.events.sweeps import sum_counts
 from django_pgbus.exceptions import InvalidTopic
 from django_pgbus.models import Delayed, EventCount, Message
 from django_pgbus.models import Level as LevelRow
-from django_pgbus.queues import wake
+from django_pgbus.storage.queues import wake
 from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, run_all, seen, take
 from tests.support.queueing import COMMITTED

@@ -16,11 +16,11 @@ from django_pgbus import GiveUp, limits_concurrency, publish, publish_many, subs
 from django_pgbus.events import processed_events, stats, subscriptions, sweeps
 from django_pgbus.events.digests import digest_of
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution.aborting import excludes_others
-from django_pgbus.jobs import stats as job_stats
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Archived, DeadLetter, Message, ProcessedEvent, Slot
-from django_pgbus.reporting.job.view import JobView
+from django_pgbus.operations.reporting.job.view import JobView
+from django_pgbus.runtime.execution.aborting import excludes_others
+from django_pgbus.storage.jobs import stats as job_stats
+from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.testing import deliver_published, published
 from tests.events.examples import run, run_all, seen, take

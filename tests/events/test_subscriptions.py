@@ -18,9 +18,9 @@ from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.events.subscriptions import declare, stored, unbind
 from django_pgbus.models import Message, Subscription
 from django_pgbus.tasks.lookup import autodiscover
-from tests import jobs
 from tests.events import examples, sample_handlers
 from tests.events.examples import a_handler, many_handlers, path_of
+from tests.storage import jobs
 from tests.support.factories import SubscriptionFactory
 from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst

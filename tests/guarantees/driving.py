@@ -11,9 +11,9 @@ from django.db import transaction
 from django.utils import timezone
 
 import django_pgbus
-from django_pgbus.execution.concluding import SHORT_RUN_SECONDS
-from django_pgbus.joblogs.reading import logs_of
-from django_pgbus.jobs import operations
+from django_pgbus.runtime.execution.concluding import SHORT_RUN_SECONDS
+from django_pgbus.runtime.joblogs.reading import logs_of
+from django_pgbus.storage.jobs import operations
 from tests.guarantees.project import celery_app, journal, tasks, work
 from tests.guarantees.project.apps import TenantMiddleware
 from tests.processes.support.harness import execute, until, value
@@ -112,7 +112,7 @@ class Job:
         assert self.held() == HELD_WHILE_RUNNING[self.kind]
 
     def tell(self, order, *, run=1):
-        """Make a run call this function of `tests/jobs/orders.py`."""
+        """Make a run call this function of `tests/storage/jobs/orders.py`."""
         draft = self.folder / "draft"
         draft.write_text(order)
         draft.rename(self.folder / work.order_file(self.name, run))

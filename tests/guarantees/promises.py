@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from django_pgbus.joblogs.reading import logs_of
+from django_pgbus.runtime.joblogs.reading import logs_of
 from django_pgbus.tasks.results import history
 from tests.guarantees.project import celery_app, tasks
 from tests.guarantees.table import signals_for

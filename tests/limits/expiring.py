@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
-from django_pgbus.jobs import operations
+from django_pgbus.storage.jobs import operations
 from tests.support.sessions import execute
 
 

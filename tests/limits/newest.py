@@ -13,10 +13,10 @@ from django_pgbus import (
     task,
     workflows,
 )
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Archived, Delayed
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.testing import run_enqueued
 from django_pgbus.testing.claiming import claim_next
 from django_pgbus.worker.config import QueueGroupSpec

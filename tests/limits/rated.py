@@ -6,12 +6,12 @@ import uuid
 from datetime import timedelta
 
 from django_pgbus import limits_rate, task
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.models import BlockedExecution
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.message import Level
 from tests.support.constrained import claim_and_pick_up
 from tests.support.queueing import complete
 from tests.support.sessions import execute

@@ -9,8 +9,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import debounce, enqueue_many, ensures_uniqueness, limits_rate, task
-from django_pgbus.jobs import blocked_executions, operations
 from django_pgbus.models import RateLimit
+from django_pgbus.storage.jobs import blocked_executions, operations
 from tests.support import constrained
 from tests.support.constrained import claim_and_pick_up
 from tests.support.queueing import COMMITTED

@@ -21,14 +21,14 @@ from django_pgbus import (
     wait_for_result,
 )
 from django_pgbus.compat import InvalidTask, task_enqueued
-from django_pgbus.formats.document import options_in
-from django_pgbus.formats.payload import prepare
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up, promote_supported, supported_keys
 from django_pgbus.limits import promoting
 from django_pgbus.live.jobs import Subject, read_states
 from django_pgbus.models import Delayed, Message
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.formats.payload import prepare
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up, promote_supported, supported_keys
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
 from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, reporting, secret, uncapped

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
-from django_pgbus.jobs import operations
+from django_pgbus.storage.jobs import operations
 from tests.support.constrained import alone_or_none, claim_and_pick_up, enqueue, run
 from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst

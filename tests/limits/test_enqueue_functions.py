@@ -10,10 +10,10 @@ from django.db import ProgrammingError, connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
-from django_pgbus.doctor import schema
 from django_pgbus.embedded import find_binaries
 from django_pgbus.limits.admission_sql import FUNCTIONS
-from django_pgbus.plugins.findings import Grade
+from django_pgbus.operations.doctor import schema
+from django_pgbus.runtime.plugins.findings import Grade
 from tests.support.bouncer import in_front_of, is_installed
 from tests.support.constrained import enqueue, one_or_error, slots, unique
 from tests.support.enqueue_functions import EVERY_WAY, enqueue_in_every_way

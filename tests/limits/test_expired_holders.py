@@ -24,15 +24,15 @@ from django_pgbus import (
 )
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, Message
 from django_pgbus.models import Batch as BatchRow
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.brokers import inbox_tasks
-from tests.jobs import option_tasks, ways
 from tests.limits import expiring
 from tests.limits.expiring import EACH_RULE, has_expired, let_expire
+from tests.storage.jobs import option_tasks, ways
 from tests.support import constrained
 from tests.support.constrained import enqueue, keys, run, slots
 from tests.support.queueing import COMMITTED, dead_letter, fail, snooze, state

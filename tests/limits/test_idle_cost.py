@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.jobs.parked_sql import AWAITED_KEYS
 from django_pgbus.limits import sweeps
 from django_pgbus.models import Semaphore
-from django_pgbus.postgres import Statement
-from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.storage.jobs import sql as tasks_sql
+from django_pgbus.storage.jobs.parked_sql import AWAITED_KEYS
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.postgres.own_connection import BY_INDEX
 from django_pgbus.worker import sql as worker_sql
 from tests.support.constrained import enqueue, one
 from tests.support.guards import skipping_promotion_check

@@ -10,7 +10,7 @@ from django.core.exceptions import SynchronousOnlyOperation
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, concurrency, set_concurrency_limit, task, uniqueness
 from django_pgbus.concurrency import lookup
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import TenantAware
 from tests.support.factories import UniquenessKeyFactory
 from tests.support.queueing import COMMITTED, claim, claim_one, complete, dead_letter, fail, snooze

@@ -21,10 +21,10 @@ from django_pgbus import (
     workflows,
 )
 from django_pgbus.compat import InvalidTask
-from django_pgbus.formats.payload import prepare
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.newest import reading, sql, starting
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
+from django_pgbus.storage.formats.payload import prepare
+from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.testing import enqueued, run_enqueued
 from django_pgbus.uniqueness.keys import discard_lock

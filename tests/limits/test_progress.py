@@ -32,15 +32,15 @@ from django_pgbus import (
     set_concurrency_limit,
     task,
 )
-from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.compat import InvalidTask
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.parked_sql import GIVES_WAY_FROM
+from django_pgbus.limits.breakers import hooks as breaker_hooks
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Delayed, Message
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.jobs.parked_sql import GIVES_WAY_FROM
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.streams import logs
 from django_pgbus.streams.consuming import group_runner
 from tests.limits.rated import claim_waiting

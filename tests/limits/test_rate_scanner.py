@@ -9,10 +9,10 @@ from django.db import OperationalError, transaction
 from django.utils import timezone
 
 from django_pgbus import enqueue_many, set_rate_limit
-from django_pgbus.jobs import operations
 from django_pgbus.limits.rate import pacing, scanner, tokens
 from django_pgbus.limits.rate.backlog import Backlog
-from django_pgbus.releases import known
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.releases import known
 from tests.limits.rated import claim_waiting, hourly, let_pass
 from tests.support.sessions import execute, sessions
 

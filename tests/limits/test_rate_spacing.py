@@ -8,8 +8,8 @@ from itertools import pairwise
 import pytest
 
 from django_pgbus import enqueue_many, limits_rate, pause_queue, resume_queue, task
-from django_pgbus.execution.scope import running_job
 from django_pgbus.models import Archived
+from django_pgbus.runtime.execution.scope import running_job
 from tests.limits.rated import let_pass
 from tests.support.running import a_worker
 from tests.support.waiting import until

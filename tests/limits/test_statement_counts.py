@@ -8,11 +8,11 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel, concurrency, get_progress, testing, workflows
 from django_pgbus.concurrency.sql import FIND_PROMOTABLE
-from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.sql import FIND_MANY
 from django_pgbus.limits.rate.sql import LOCK_EXPIRED
-from tests.jobs import noop
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.jobs.sql import FIND_MANY
 from tests.limits import newest
+from tests.storage.jobs import noop
 from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
 from tests.support.queueing import COMMITTED, claim, complete, fail, state
 from tests.support.sessions import execute

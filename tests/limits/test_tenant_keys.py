@@ -9,9 +9,9 @@ from django_pgbus import Batch
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import BatchError, JobNotUnique
-from django_pgbus.jobs import constraints, operations
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
-from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import constraints, operations
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.tasks import late_binding, redriving
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.testing import enqueued

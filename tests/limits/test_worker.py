@@ -10,8 +10,8 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
-from django_pgbus.jobs import operations
 from django_pgbus.models import Message, Slot
+from django_pgbus.storage.jobs import operations
 from tests.support.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker

@@ -9,7 +9,7 @@ from django.test import AsyncRequestFactory
 
 from django_pgbus import Batch, GiveUp, acancel, live, report_progress, task, workflows
 from django_pgbus.live import hub, jobs, responses
-from django_pgbus.progress import reporting
+from django_pgbus.runtime.progress import reporting
 from tests.live.reading import Browser
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker, run_burst

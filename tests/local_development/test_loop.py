@@ -11,8 +11,8 @@ import sys
 import pytest
 from django.core.checks import WARNING, run_checks
 
-from django_pgbus.isolation import debugging
 from django_pgbus.models import Archived, Message, Worker
+from django_pgbus.runtime.isolation import debugging
 from django_pgbus.worker import reloading
 from tests.support.waiting import until
 

@@ -7,13 +7,13 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus import workflows
-from django_pgbus.actions.jobs import losses
-from django_pgbus.jobs import operations
 from django_pgbus.management.cli import changes
-from django_pgbus.queues import stats as queue_stats
+from django_pgbus.operations.actions.jobs import losses
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues import stats as queue_stats
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import stats as workflow_stats
-from tests import jobs
+from tests.storage import jobs
 from tests.support import constrained, queueing
 from tests.support.terminal import Keyboard, Screen, dead, document, listed, pgbus
 from tests.workflows.families import echo, start
@@ -25,7 +25,7 @@ BULK = [("cancel", "--queue", "default"), ("cancel", "--all"), ("purge", "defaul
 
 def test_enqueue_stores_the_arguments_and_options():
     options = ["--args", "[42]", "--kwargs", '{"a": 1}', "--queue", "mail", "--priority", "-5", "--run-after", "2h"]
-    job = document("show", document("enqueue", "tests.jobs.noop", *options)["id"])
+    job = document("show", document("enqueue", "tests.storage.jobs.noop", *options)["id"])
     assert (job["state"], job["queue"], job["priority"]) == ("delayed", "mail", -5)
     assert job["arguments"] == {"args": [42], "kwargs": {"a": 1}}
 
@@ -45,7 +45,7 @@ def test_enqueue_names_the_existing_job_of_a_discarded_duplicate():
 
 def test_retry_selects_exactly_one_task():
     wanted, other = dead(jobs.fails), dead(jobs.fails_once)
-    assert document("retry", "--task", "tests.jobs.fails", "--since", "1h", "--yes")["requeued"] == 1
+    assert document("retry", "--task", "tests.storage.jobs.fails", "--since", "1h", "--yes")["requeued"] == 1
     assert (queueing.state(wanted), queueing.state(other)) == ("ready", "dead")
 
 
@@ -220,14 +220,14 @@ def test_pause_and_resume():
         ("purge", "a*", "--yes"),
         ("pause", "default", "--until", "400d"),
         ("pause", "default", "--until", "2001-01-01"),
-        ("enqueue", "tests.jobs.missing"),
+        ("enqueue", "tests.storage.jobs.missing"),
         ("enqueue", "os.getcwd"),
-        ("enqueue", "tests.jobs.note"),
-        ("enqueue", "tests.jobs.noop", "--args", "{}"),
-        ("enqueue", "tests.jobs.noop", "--args", "[NaN]"),
-        ("enqueue", "tests.jobs.noop", "--args", "[" * 100_000),
-        ("enqueue", "tests.jobs.noop", "--queue", "a,b"),
-        ("enqueue", "tests.jobs.noop", "--run-after", "soon"),
+        ("enqueue", "tests.storage.jobs.note"),
+        ("enqueue", "tests.storage.jobs.noop", "--args", "{}"),
+        ("enqueue", "tests.storage.jobs.noop", "--args", "[NaN]"),
+        ("enqueue", "tests.storage.jobs.noop", "--args", "[" * 100_000),
+        ("enqueue", "tests.storage.jobs.noop", "--queue", "a,b"),
+        ("enqueue", "tests.storage.jobs.noop", "--run-after", "soon"),
     ],
     ids=lambda command: ascii(" ".join(command)[:50]),
 )

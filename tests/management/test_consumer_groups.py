@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import Stream, consume
 from django_pgbus.models import ConsumerGroup, EntryException
-from django_pgbus.queues import wake
+from django_pgbus.storage.queues import wake
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.testing import consume_stream
 from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, EntryExceptionFactory, FailedEntryFactory

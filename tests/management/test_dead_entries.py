@@ -8,9 +8,9 @@ import pytest
 
 from django_pgbus import Stream, consume
 from django_pgbus.models import EntryException
-from django_pgbus.reporting import dead_entries
+from django_pgbus.operations.reporting import dead_entries
 from django_pgbus.testing import consume_stream
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.ranges import empty_registries
 from tests.support.terminal import Keyboard, dead, document, listed, pgbus
 

@@ -11,10 +11,10 @@ from django.urls import reverse
 from django.utils import timezone, translation
 
 from django_pgbus import Limit, Unique, circuit_breaker, enqueue_many, task
-from django_pgbus.doctor import queues as doctor_queues
 from django_pgbus.models import Message, UniquenessKey
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import formatting, notes
+from django_pgbus.operations.doctor import queues as doctor_queues
+from django_pgbus.operations.reporting import formatting, notes
+from django_pgbus.storage.queues.stats import Count
 from tests.insights.rows import a_row
 from tests.support import rows
 from tests.support.factories import (

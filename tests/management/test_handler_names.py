@@ -11,8 +11,8 @@ from django.utils import timezone
 from django_pgbus import Stream, consume, subscribe, task
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.models import DeadLetter, Message
-from django_pgbus.releases import known
-from django_pgbus.releases.kinds import Declaration
+from django_pgbus.storage.releases import known
+from django_pgbus.storage.releases.kinds import Declaration
 from django_pgbus.streams.declarations import GROUPS
 from django_pgbus.testing import consume_stream
 from tests.support import rows

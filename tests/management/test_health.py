@@ -20,7 +20,7 @@ from django_pgbus.models import (
     Subscription,
     UniquenessKey,
 )
-from django_pgbus.reporting import health
+from django_pgbus.operations.reporting import health
 from django_pgbus.schedules.history import MAX_RUNS
 from django_pgbus.testing import run_enqueued
 from tests.insights.rows import a_row

@@ -8,13 +8,13 @@ import pytest
 from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
-from django_pgbus.actions import jobs as job_actions
 from django_pgbus.admin.jobs import paging, selection
-from django_pgbus.jobs import operations
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.models import DeadLetter, LimitOverride
-from django_pgbus.reporting import keys as key_names
-from django_pgbus.reporting import scan
+from django_pgbus.operations.actions import jobs as job_actions
+from django_pgbus.operations.reporting import keys as key_names
+from django_pgbus.operations.reporting import scan
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks.masking import MASK
 from tests.admin.key_tasks import TOKEN, call, secretive
 from tests.support import rows

@@ -9,11 +9,11 @@ from django.utils import timezone
 
 from django_pgbus import ensures_uniqueness, pause_queue, schedule, task
 from django_pgbus.models import Delayed, Message, Schedule
-from django_pgbus.queues import stats
+from django_pgbus.storage.queues import stats
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.models import WorkflowMessage
-from tests import jobs
 from tests.admin.workflow_jobs import echoes
+from tests.storage import jobs
 from tests.support import queueing
 from tests.support.sessions import execute
 from tests.support.terminal import document, pgbus

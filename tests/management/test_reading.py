@@ -20,8 +20,8 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import layout, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
 from django_pgbus.testing import consume_stream
-from tests import jobs
 from tests.events import sample_handlers
+from tests.storage import jobs
 from tests.support import constrained, queueing
 from tests.support.factories import ArchivedFactory, IdleWorkerFactory
 from tests.support.ranges import empty_registries
@@ -75,7 +75,7 @@ def test_each_filter_selects_its_jobs():
     assert listed("--state", "ready,dead") == listed("--state", "ready", "--state", "dead") == [mail, letter]
     assert listed("--queue", "mail") == [mail]
     assert listed("--worker", "w1") == [running]
-    assert listed("--task", "tests.jobs.fails") == listed("--error", "ValueError") == [letter]
+    assert listed("--task", "tests.storage.jobs.fails") == listed("--error", "ValueError") == [letter]
     assert listed("--search", "order-4711") == [letter]
     assert [job["id"] for job in document("workers")["workers"][0]["jobs"]] == [running]
 
@@ -214,7 +214,7 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
         paced.enqueue()
     queueing.claim(worker=ClaimingWorkerFactory().id)
     django_pgbus.schedule("nightly", jobs.noop, cron="0 2 * * *")
-    arguments = {"show": [letter], "enqueue": ["tests.jobs.noop"], "pause": ["default"], "resume": ["default"]}
+    arguments = {"show": [letter], "enqueue": ["tests.storage.jobs.noop"], "pause": ["default"], "resume": ["default"]}
     arguments |= {"retry": [letter], "cancel": ["--all", "--dry-run"], "purge": ["default", "--dry-run"]}
     arguments["release"] = [document("locks")["concurrency"][0]["reference"], "--kind", "concurrency", "--dry-run"]
     arguments |= {"send": ["approval", "true"], "run": ["--all", "--dry-run"], "requeue": ["--all", "--dry-run"]}

@@ -13,10 +13,10 @@ from django.urls import reverse
 
 from django_pgbus import Batch, Debounce, Limit, ensures_uniqueness, task, workflows
 from django_pgbus.compat import task_enqueued
-from django_pgbus.formats.document import JobOptions, options_in
-from django_pgbus.jobs import operations
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, Message
+from django_pgbus.storage.formats.document import JobOptions, options_in
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory

@@ -19,12 +19,12 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import ensures_uniqueness, subscribe, task
-from django_pgbus.actions import jobs as actions
-from django_pgbus.actions import rerun
 from django_pgbus.admin.jobs import selection
-from django_pgbus.jobs import operations
 from django_pgbus.management.cli import changes
 from django_pgbus.models import Archived, DeadLetter, Message
+from django_pgbus.operations.actions import jobs as actions
+from django_pgbus.operations.actions import rerun
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support import rows

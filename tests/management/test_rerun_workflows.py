@@ -12,13 +12,13 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Batch, GiveUp, ensures_uniqueness, publish, subscribe, task, workflows
-from django_pgbus.actions import jobs as actions
-from django_pgbus.actions import rerun
 from django_pgbus.admin.jobs import selection
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.management.cli import changes
 from django_pgbus.models import Archived
+from django_pgbus.operations.actions import jobs as actions
+from django_pgbus.operations.actions import rerun
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.terminal import document, pgbus
 

@@ -8,7 +8,7 @@ from django.db import connection
 
 from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, run_enqueued
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
 

@@ -20,7 +20,7 @@ from django_pgbus import Stream, apps
 from django_pgbus.migrations import _base
 from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.models import StreamLog
-from django_pgbus.postgres import schema_changes
+from django_pgbus.storage.postgres import schema_changes
 from tests.migrations.ours import OURS
 from tests.support.bouncer import Bouncer, is_installed
 from tests.support.ranges import a_stream, empty_registries

@@ -11,9 +11,9 @@ from django.db.migrations.recorder import MigrationRecorder
 from django_pgbus import GiveUp, cancel, task
 from django_pgbus.streams import logs
 from django_pgbus.testing import run_enqueued
-from tests.jobs import noop
 from tests.limits import newest
 from tests.migrations.ours import OURS
+from tests.storage.jobs import noop
 from tests.support.queueing import fail
 from tests.support.ranges import a_stream, empty_registries
 from tests.support.sessions import execute
@@ -21,7 +21,7 @@ from tests.support.sessions import execute
 pytestmark = pytest.mark.django_db
 
 COLUMNS = "queue, priority, task, backend, payload"
-JOB = "'default', 0, 'tests.jobs.noop', 'default', '{}'"
+JOB = "'default', 0, 'tests.storage.jobs.noop', 'default', '{}'"
 
 
 @task

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from django_pgbus.observability.metrics import scrape
-from django_pgbus.plugins.families import Family, Histogram
+from django_pgbus.runtime.plugins.families import Family, Histogram
 
 METRICS = "/pgbus/api/metrics"
 TOKEN = "s3cret of the monitor"

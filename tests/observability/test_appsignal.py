@@ -10,8 +10,8 @@ import pytest
 from django_pgbus.models import Election
 from django_pgbus.observability import appsignal, metrics
 from django_pgbus.observability.metrics import SECTIONS
-from django_pgbus.plugins import families
-from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
+from django_pgbus.runtime.plugins import families
+from django_pgbus.runtime.plugins.families import Metric, MetricKind, Readings, Section
 from tests.insights.rows import a_row
 from tests.observability.appsignal_probe import Minute
 from tests.observability.appsignal_probe import minute as minute

@@ -128,7 +128,7 @@ def test_a_failure_is_not_reported_as_zero(monitor, monkeypatch):
     def fail():
         raise OperationalError
 
-    monkeypatch.setattr("django_pgbus.queues.stats.queues", fail)
+    monkeypatch.setattr("django_pgbus.storage.queues.stats.queues", fail)
     response = monitor.get(URL)
     assert response.status_code == 503
     assert "demand" not in response.json()

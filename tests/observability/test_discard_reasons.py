@@ -10,8 +10,8 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import cancel
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.outcomes import EXPIRED
 from tests.observability.reading import Scraped
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, MessageFactory, RunningMessageFactory

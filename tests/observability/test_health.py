@@ -14,7 +14,7 @@ from django.urls import reverse
 
 from django_pgbus.models import Worker
 from django_pgbus.observability import readiness
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from tests.admin.conftest import Login
 from tests.support.factories import WorkerFactory
 from tests.support.sessions import execute, sessions

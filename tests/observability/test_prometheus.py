@@ -15,7 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families as plain_tex
 
 from django_pgbus.observability.metrics import declared
 from django_pgbus.observability.prometheus import PgbusCollector, exposition
-from django_pgbus.plugins.families import MetricKind
+from django_pgbus.runtime.plugins.families import MetricKind
 from tests.insights.rows import a_row
 from tests.observability.reading import METRICS
 from tests.support import rows

@@ -10,7 +10,7 @@ from asgiref.sync import SyncToAsync, sync_to_async
 from django.db import connection, connections
 
 from django_pgbus import task
-from django_pgbus.postgres import cancelling
+from django_pgbus.storage.postgres import cancelling
 from tests.support.bouncer import in_front_of, is_installed
 from tests.support.running import run_burst
 from tests.support.sessions import POOLED

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from django.db import connections, transaction
 
-from django_pgbus.postgres import Statement, listen, pooler
-from django_pgbus.postgres.own_connection import (
+from django_pgbus.storage.postgres import Statement, listen, pooler
+from django_pgbus.storage.postgres.own_connection import (
     BASE_SETTINGS,
     PIN_PLANS,
     STATEMENT_TIMEOUT,

@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from django_pgbus.releases import own, task_modules
+from django_pgbus.storage.releases import own, task_modules
 from tests.processes.support import tasks
 from tests.processes.support.harness import count, runs, until
 from tests.settings import WORKER_APPS

@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus import Stream
-from django_pgbus.execution import descriptors
+from django_pgbus.runtime.execution import descriptors
 from tests.processes.support.harness import archived, execute, finished, row, until
 from tests.processes.support.leaking.handlers import connects, hoards, leaks, peaks
 from tests.settings import WORKER_APPS

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from django_pgbus import cancel, get_progress, workflows
-from django_pgbus.queues import stacks
+from django_pgbus.storage.queues import stacks
 from tests.processes.support import pool_tasks, tasks
 from tests.processes.support.harness import (
     alive,

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from django_pgbus.releases import known
+from django_pgbus.storage.releases import known
 from tests.processes.support import tasks
 from tests.processes.support.harness import alive, count, execute, until, value
 

@@ -6,8 +6,8 @@ from django.core.checks import ERROR, WARNING
 from django_pgbus import checks, recurring
 from django_pgbus.compat import Task
 from django_pgbus.schedules import registry
-from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
+from tests.storage.jobs import noop
 
 TASKS_API = Task.__module__.removesuffix(".base")
 
@@ -47,13 +47,13 @@ def test_a_recurring_task_needs_a_suitable_backend(settings, backend, expected):
 
 def test_a_recurring_task_must_be_importable_at_its_path(monkeypatch):
     recurring(every=60)(noop)
-    monkeypatch.setattr("tests.jobs.noop", noop.func)
+    monkeypatch.setattr("tests.storage.jobs.noop", noop.func)
     assert reported() == ["pgbus.E027"]
 
 
 @pytest.mark.parametrize("name", ["SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS"])
 def test_the_allow_lists_of_the_admin_must_name_tasks(name, settings):
-    paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
+    paths = [noop.module_path, "tests.storage.jobs.gone", "tests.storage.jobs.calls", "tests.admin.exits.on_import"]
     settings.PGBUS = {name: paths}
     assert reported() == ["pgbus.W014"] * 3
 

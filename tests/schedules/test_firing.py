@@ -14,11 +14,11 @@ from django.test import override_settings
 
 from django_pgbus import current_slot, run_schedule, schedule, task
 from django_pgbus.compat import BaseTaskBackend, task_enqueued
-from django_pgbus.formats.document import Document, headers_in
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import firing, store
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.missed import MAX_RECORDS, read_skips
+from django_pgbus.storage.formats.document import Document, headers_in
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.schedules import support

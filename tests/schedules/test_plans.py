@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.schedules import sql
+from django_pgbus.storage.postgres.own_connection import IN_INDEX_ORDER
 from tests.support.plans import explained
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions

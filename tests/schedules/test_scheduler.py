@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 
 from django_pgbus import pause_schedule, schedule
-from django_pgbus.plugins.loops import ConnectedLoop
+from django_pgbus.runtime.plugins.loops import ConnectedLoop
 from django_pgbus.schedules.loop import Scheduler
 from tests.schedules.support import plain
 from tests.support.running import a_plan

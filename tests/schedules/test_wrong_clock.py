@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from django_pgbus import pause_schedule, resume_schedule, run_schedule, schedule
 from django_pgbus.models import Schedule, ScheduleVersion
-from django_pgbus.plugins.findings import Grade
+from django_pgbus.runtime.plugins.findings import Grade
 from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.schedules.loop import Scheduler

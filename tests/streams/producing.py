@@ -10,7 +10,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus import Stream
-from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.loop import StreamLoop

@@ -7,7 +7,7 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from django_pgbus.models import StreamLog
-from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.retrying import sqlstate
 from django_pgbus.streams import logs
 from tests.streams.logs import made, numbers, payloads
 from tests.support.sessions import execute, repeatable_read_session, sessions

@@ -13,7 +13,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Stream, consume, signals
 from django_pgbus.models import ConsumerGroup
-from django_pgbus.releases import known, own
+from django_pgbus.storage.releases import known, own
 from django_pgbus.streams import apps, groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop

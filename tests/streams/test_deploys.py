@@ -13,10 +13,10 @@ from django.core.management.sql import emit_post_migrate_signal
 from django.db.models import F, ProtectedError
 
 from django_pgbus import Stream, consume
-from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog, Worker
-from django_pgbus.plugins.findings import Grade
-from django_pgbus.reporting.health import health_report
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.runtime.plugins.findings import Grade
 from django_pgbus.streams import apps, declarations, group_sql, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup

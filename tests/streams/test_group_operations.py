@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 
 from django_pgbus import signals
 from django_pgbus.models import Cursor, RangeLease
-from django_pgbus.queues import wake
+from django_pgbus.storage.queues import wake
 from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import loop
 from django_pgbus.streams.consuming.group_runner import GroupRunner

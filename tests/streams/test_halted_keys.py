@@ -12,7 +12,7 @@ from django.urls import reverse
 from django_pgbus import GiveUp
 from django_pgbus.exceptions import InvalidHandler
 from django_pgbus.models import ConsumerGroup, EntryException
-from django_pgbus.reporting.health.report import health_report
+from django_pgbus.operations.reporting.health.report import health_report
 from django_pgbus.streams import groups, metrics, retry_entries, stats, sweeps
 from django_pgbus.testing import consume_stream
 from tests.streams.logs import age

@@ -13,11 +13,11 @@ from django.db.models import F
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.admin.streams.labels import stream_warnings
-from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, KeyLease, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
-from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.job_status import read_snapshot
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.operations.reporting.job_status import read_snapshot
 from django_pgbus.streams import groups, retry_entries, stats
 from django_pgbus.streams.consumers import SHARED_KEY, consumers
 from django_pgbus.streams.consuming import keys, leases

@@ -8,7 +8,7 @@ import re
 import pytest
 from django.db import transaction
 
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.streams import partitions
 from tests.settings import XID_EPOCH
 from tests.streams.logs import made, payloads

@@ -12,10 +12,10 @@ from django.utils import timezone
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
-from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.storage.postgres.own_connection import close, own_connection
+from django_pgbus.storage.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import age, group, made, numbers, payloads, tables

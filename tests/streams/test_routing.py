@@ -11,7 +11,7 @@ import pytest
 
 from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, DeadLetter, Message
-from django_pgbus.queues import wake
+from django_pgbus.storage.queues import wake
 from tests.support.consumer_groups import (
     ALL_STREAMS,
     COMMITTED_WITH_AUTH,

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus import Snooze
-from django_pgbus.plugins import stepping_back
+from django_pgbus.runtime.plugins import stepping_back
 from django_pgbus.streams.consuming import loop, standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
 from tests.support.consumer_groups import as_module_level, failed

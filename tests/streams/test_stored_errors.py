@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import EntryException
-from django_pgbus.postgres import values
+from django_pgbus.storage.postgres import values
 from django_pgbus.streams.consuming.keys import keys_of
 from django_pgbus.testing import consume_stream
 from tests.support.ranges import a_group, a_stream, empty_registries

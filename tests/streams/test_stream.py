@@ -17,8 +17,8 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import Entry, InvalidPayload, InvalidStream, Stream, StreamDoesNotExist, signals
 from django_pgbus.apps import _after_migrate
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
-from django_pgbus.postgres.listen import Calm
-from django_pgbus.queues.wake import BURST_JOBS, Coalescer
+from django_pgbus.storage.postgres.listen import Calm
+from django_pgbus.storage.queues.wake import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
 from django_pgbus.streams.apps import after_migrate
 from django_pgbus.streams.logs_sql import log_table
@@ -463,8 +463,8 @@ def test_lag_counts_positions_and_the_age_of_the_oldest():
 @pytest.fixture
 def notes(monkeypatch):
     sent = []
-    monkeypatch.setattr("django_pgbus.queues.wake.notify", lambda notes: sent.extend(notes))
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.coalescer", Coalescer())
+    monkeypatch.setattr("django_pgbus.storage.queues.wake.notify", lambda notes: sent.extend(notes))
+    monkeypatch.setattr("django_pgbus.storage.queues.wake._sent.coalescer", Coalescer())
     return sent
 
 
@@ -480,7 +480,9 @@ def test_workers_are_woken_after_the_commit_and_once(notes):
 def test_each_occasional_append_sends_a_notification(notes, monkeypatch):
     ledger = made()
     for number in range(30):
-        monkeypatch.setattr("django_pgbus.queues.wake.time", SimpleNamespace(monotonic=lambda at=number * 0.02: at))
+        monkeypatch.setattr(
+            "django_pgbus.storage.queues.wake.time", SimpleNamespace(monotonic=lambda at=number * 0.02: at)
+        )
         ledger.append(number)
     assert notes == [["stream", ledger.id()]] * 30
     assert {type(note) for note in notes} == {Calm}
@@ -488,7 +490,7 @@ def test_each_occasional_append_sends_a_notification(notes, monkeypatch):
 
 def test_a_busy_producer_skips_notifications_only_after_one_that_starts_polling(notes, monkeypatch):
     ledger = made()
-    monkeypatch.setattr("django_pgbus.queues.wake.time", SimpleNamespace(monotonic=lambda: 1.0))
+    monkeypatch.setattr("django_pgbus.storage.queues.wake.time", SimpleNamespace(monotonic=lambda: 1.0))
     for number in range(30):
         ledger.append(number)
     assert [type(note) for note in notes] == [Calm] * (BURST_JOBS + 1) + [list]
@@ -506,8 +508,8 @@ def test_a_failed_notification_does_not_fail_the_append(monkeypatch):
     def fails(notes):
         raise DatabaseError("no")
 
-    monkeypatch.setattr("django_pgbus.queues.wake.notify", fails)
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.coalescer", Coalescer())
+    monkeypatch.setattr("django_pgbus.storage.queues.wake.notify", fails)
+    monkeypatch.setattr("django_pgbus.storage.queues.wake._sent.coalescer", Coalescer())
     told, _keep = record_signal(signals.wake_failed)
     ledger = made()
     assert ledger.append(1) == 1

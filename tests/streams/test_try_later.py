@@ -11,13 +11,13 @@ import pytest
 from django.contrib.auth.models import Group
 
 from django_pgbus import TryLater, signals, task
-from django_pgbus.doctor import streams as doctor
-from django_pgbus.execution import backoff
 from django_pgbus.models import Delayed, EntryException, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
-from django_pgbus.plugins.findings import Grade
-from django_pgbus.reporting.job_status import read_snapshot
-from django_pgbus.reporting.streams import GroupStatus, blockers, status_of
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.operations.reporting.job_status import read_snapshot
+from django_pgbus.operations.reporting.streams import GroupStatus, blockers, status_of
+from django_pgbus.runtime.execution import backoff
+from django_pgbus.runtime.plugins.findings import Grade
 from django_pgbus.streams import groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.testing import consume_stream

@@ -8,9 +8,9 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import Stream, consume
-from django_pgbus.doctor import streams as doctor
 from django_pgbus.models import EntryException, RoutedEntry, StreamLog
-from django_pgbus.queues.stats import Count
+from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import exceptions, groups, stats
 from django_pgbus.testing import consume_stream
 from tests.support.factories import (

@@ -12,7 +12,7 @@ import pytest
 
 from django_pgbus import Stream, consume
 from django_pgbus.checks import check_project
-from django_pgbus.execution import runnable
+from django_pgbus.runtime.execution import runnable
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.streams.logs import made

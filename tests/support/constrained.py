@@ -9,10 +9,10 @@ from typing import Any
 from unittest import mock
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
-from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import BlockedExecution, Release, Slot, UniquenessKey
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.jobs.outcomes import PickedUp
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks.registry import task_rules
 from tests.support import stored
 from tests.support.queueing import claim

@@ -8,8 +8,8 @@ import pytest
 from django.contrib.auth.models import Group
 
 from django_pgbus import Entry
-from django_pgbus.execution import runnable
 from django_pgbus.models import Cursor, EntryException, RangeLease
+from django_pgbus.runtime.execution import runnable
 from django_pgbus.streams import logs
 from tests.support.ranges import empty_registries
 from tests.support.running import run_burst

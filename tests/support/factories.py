@@ -31,11 +31,11 @@ from factory import (
 from factory.django import DjangoModelFactory, Password
 
 from django_pgbus import __version__, models
-from django_pgbus.breakers.models import Breaker
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.events.topics import compiled
 from django_pgbus.insights import recording
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.limits.breakers.models import Breaker
+from django_pgbus.storage.queues.message import Delivery, Level
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from tests.support import rows, stream_rows
@@ -84,7 +84,7 @@ class MessageFactory(JobFactory):
 
 
 class NoopMessageFactory(MessageFactory):
-    task = "tests.jobs.noop"
+    task = "tests.storage.jobs.noop"
     payload = "{}"
 
 
@@ -346,7 +346,7 @@ class ScheduleFactory(DjangoModelFactory):
         slot = LazyAttribute(lambda schedule: timezone.now() - timedelta(seconds=schedule.late))
 
     name = numbered("schedule")
-    task = "tests.jobs.noop"
+    task = "tests.storage.jobs.noop"
     payload = '{"args":[],"kwargs":{}}'
     every = timedelta(hours=1)
     timezone = "UTC"

@@ -12,10 +12,10 @@ import pytest
 from django_pgbus.batches import finish
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.events import claiming
-from django_pgbus.jobs import blocked_executions, claim, constraints, end, operations, recover
 from django_pgbus.limits import acquiring, admission_single, promoting
 from django_pgbus.limits import hooks as limit_hooks
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.jobs import blocked_executions, claim, constraints, end, operations, recover
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks import create
 from tests.support.constrained import claim_and_pick_up, enqueue
 from tests.support.sessions import POLL_SECONDS, Session
@@ -35,7 +35,7 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
 @pytest.fixture
 def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
-    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "5s")
+    monkeypatch.setattr("django_pgbus.storage.postgres.timeouts.BATCH_LOCK_TIMEOUT", "5s")
 
 
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:

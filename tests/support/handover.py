@@ -6,8 +6,8 @@ import time
 import uuid
 
 from django_pgbus.concurrency import handover
-from django_pgbus.jobs.outcomes import Success
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.jobs.outcomes import Success
+from django_pgbus.storage.queues.message import Level
 from tests.support.queueing import LEASE
 
 WORKER = uuid.uuid4()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from django_pgbus.joblogs.reading import logs_of
+from django_pgbus.runtime.joblogs.reading import logs_of
 
 
 def messages(job):

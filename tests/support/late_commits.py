@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.queues import claimer as claimer_module
-from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS
+from django_pgbus.storage.queues import claimer as claimer_module
+from django_pgbus.storage.queues.claimer import FLOOR_DELAY_SECONDS
 from tests.support.queueing import DEFAULT, claim
 
 
 class Clock:
-    """Stands for the `time` module in `queues/claimer.py`. Its time passes only when the test advances it."""
+    """Stands for the `time` module in `storage/queues/claimer.py`. Its time passes only when the test advances it."""
 
     def __init__(self) -> None:
         self.now = 1000.0

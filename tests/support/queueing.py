@@ -1,4 +1,4 @@
-"""Helpers that enqueue, claim and settle jobs by calling the functions of `jobs/` directly, without a worker."""
+"""Helpers that enqueue, claim and settle jobs by calling the functions of `storage/jobs/` directly, without a worker."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import end, operations, recover
-from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
-from django_pgbus.postgres import Statement
-from django_pgbus.queues import wake
-from django_pgbus.queues.claimer import Claimer
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.releases.needs import Need
+from django_pgbus.storage.jobs import claim as job_claim
+from django_pgbus.storage.jobs import end, operations, recover
+from django_pgbus.storage.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.claimer import Claimer
+from django_pgbus.storage.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.message import Delivery, Level
+from django_pgbus.storage.releases.needs import Need
 from django_pgbus.tasks import create
 from tests.support.mutations import sql_modules
 from tests.support.sessions import execute
@@ -59,7 +59,9 @@ def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
 
 
 def new_job(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
-    return NewJob(task="tests.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more)
+    return NewJob(
+        task="tests.storage.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more
+    )
 
 
 def insert_many(job: NewJob, payloads: Iterable[str]) -> list[Any]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from django_pgbus.jobs import hooks
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import NewJob
-from tests.jobs import noop
+from django_pgbus.storage.jobs import hooks
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.jobs.outcomes import NewJob
+from tests.storage.jobs import noop
 
 
 def requiring(*names, count=1, queue="default", rules=()):

@@ -15,7 +15,7 @@ import psycopg
 from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
-from django_pgbus.postgres.unpooled import unpooled
+from django_pgbus.storage.postgres.unpooled import unpooled
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 T = TypeVar("T")

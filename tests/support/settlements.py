@@ -8,10 +8,10 @@ import pytest
 from django.db import connections
 
 from django_pgbus import signals
-from django_pgbus.execution.executor import Requeued
 from django_pgbus.insights.stats import Window, overall
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.runtime.execution.executor import Requeued
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS

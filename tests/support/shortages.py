@@ -11,7 +11,7 @@ from asgiref.sync import SyncToAsync
 from django.db import connection, connections
 from django.db.backends.postgresql.base import DatabaseWrapper
 
-from django_pgbus.execution import backoff, shortages
+from django_pgbus.runtime.execution import backoff, shortages
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker import stats
 from tests.support.privileges import skip_unless_superuser

@@ -11,10 +11,10 @@ from typing import Any
 from django.db import connections
 
 import django_pgbus
-from django_pgbus.breakers.sql import FORGIVE
 from django_pgbus.limits.admission_sql import FUNCTIONS
+from django_pgbus.limits.breakers.sql import FORGIVE
 from django_pgbus.limits.rate.sql import CLAIM_PROMOTED
-from django_pgbus.postgres import LOCK_ORDER, Statement
+from django_pgbus.storage.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams.logs_sql import ANY_LOG, LogStatement
 
 ORDER = list(LOCK_ORDER)

@@ -8,8 +8,8 @@ from datetime import timedelta
 from django.db.models import F
 
 from django_pgbus.models import Release, Worker
-from django_pgbus.releases import known, own, sql
-from django_pgbus.releases.kinds import Declaration
+from django_pgbus.storage.releases import known, own, sql
+from django_pgbus.storage.releases.kinds import Declaration
 from django_pgbus.tasks.declarations import all_kinds
 
 

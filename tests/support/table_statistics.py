@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from django_pgbus.reporting.health.database import HOT_TABLES, MAX_HARMLESS_DEAD_ROWS
+from django_pgbus.operations.reporting.health.database import HOT_TABLES, MAX_HARMLESS_DEAD_ROWS
 from tests.support.sessions import execute
 
 TABLES_WITH_DEAD_ROWS = """

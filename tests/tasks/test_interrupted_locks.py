@@ -13,8 +13,8 @@ import pytest
 from django_pgbus.batches.batch import Batch
 from django_pgbus.batches.context import Block
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.execution.timeouts import _raise_in
-from django_pgbus.joblogs.commands import _LoggedOutput
+from django_pgbus.runtime.execution.timeouts import _raise_in
+from django_pgbus.runtime.joblogs.commands import _LoggedOutput
 from django_pgbus.workflows.history import History
 from tests.support.waiting import until
 

@@ -31,12 +31,12 @@ from django_pgbus import (
 from django_pgbus.compat import InvalidTask
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import killed, outcomes
-from django_pgbus.execution.runnable import Invocation
-from django_pgbus.formats import document as job_options
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
-from django_pgbus.queues import leases
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import killed, outcomes
+from django_pgbus.runtime.execution.runnable import Invocation
+from django_pgbus.storage.formats import document as job_options
+from django_pgbus.storage.queues import leases
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.mutations import fails_if, without_code

@@ -12,9 +12,9 @@ from _pytest.logging import LogCaptureHandler
 
 from django_pgbus import task
 from django_pgbus.compat import TaskResultStatus, task_finished, task_signals, task_started
-from django_pgbus.execution.executor import Executor, JobRun
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs.outcomes import Rescheduled, Success
+from django_pgbus.runtime.execution.executor import Executor, JobRun
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.jobs.outcomes import Rescheduled, Success
 from django_pgbus.tasks import results as running_result
 from django_pgbus.tasks.listeners import has_effect
 from tests.support.queueing import claim_one

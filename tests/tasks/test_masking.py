@@ -8,10 +8,10 @@ import sys
 import pytest
 
 from django_pgbus.compat import task_backends, task_finished
-from django_pgbus.formats.document import Document
+from django_pgbus.storage.formats.document import Document
 from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
-from tests import jobs
+from tests.storage import jobs
 from tests.support.factories import MessageFactory
 from tests.tasks.examples import add, import_order, login
 

@@ -35,14 +35,14 @@ from django_pgbus import (
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import runnable
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.formats import payload
-from django_pgbus.formats.document import context_in, headers_in
-from django_pgbus.jobs import operations
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.operations.reporting.masking import Code, Contents
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.formats.document import context_in, headers_in
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.running import a_worker, run_burst

@@ -17,7 +17,7 @@ from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Message
 from django_pgbus.tasks import calls, hints
 from django_pgbus.testing import run_enqueued
-from tests import jobs
+from tests.storage import jobs
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db

@@ -7,8 +7,8 @@ import pytest
 from django_pgbus import Debounce, Limit, Rate, Unique, task
 from django_pgbus.admin.common import formatting
 from django_pgbus.compat import InvalidTask
-from django_pgbus.jobs import constraints
 from django_pgbus.models import BlockedExecution
+from django_pgbus.storage.jobs import constraints
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.registry import task_rules
 

@@ -12,8 +12,8 @@ import pytest
 from django.core.management import BaseCommand, CommandError, call_command
 
 from django_pgbus import run_command, task, workflows
-from django_pgbus.joblogs.commands import MAX_LINE_LENGTH
-from django_pgbus.joblogs.reading import logs_of
+from django_pgbus.runtime.joblogs.commands import MAX_LINE_LENGTH
+from django_pgbus.runtime.joblogs.reading import logs_of
 from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst
 

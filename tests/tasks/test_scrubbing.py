@@ -10,8 +10,8 @@ from urllib.parse import quote, quote_plus, urlencode
 
 import pytest
 
-from django_pgbus.formats.payload import encode
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.operations.reporting.masking import Code, Contents
+from django_pgbus.storage.formats.payload import encode
 from django_pgbus.tasks.masking import MASK, without
 from tests.tasks.examples import import_order
 

@@ -22,9 +22,9 @@ from django_pgbus import (
 )
 from django_pgbus.concurrency.operations import discard_parked
 from django_pgbus.exceptions import InvalidKey
-from django_pgbus.formats import bulk
 from django_pgbus.models import Message
-from django_pgbus.postgres import keys, values
+from django_pgbus.storage.formats import bulk
+from django_pgbus.storage.postgres import keys, values
 from django_pgbus.streams import exceptions, groups
 from django_pgbus.tasks import lifecycle
 from django_pgbus.uniqueness.keys import discard_lock

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from django_pgbus import JobNotUnique, signals
-from django_pgbus.formats.document import MAX_HEADER_CHARACTERS, Document, headers_in, storable_headers
-from django_pgbus.formats.payload import decode, encode
 from django_pgbus.models import Message
+from django_pgbus.storage.formats.document import MAX_HEADER_CHARACTERS, Document, headers_in, storable_headers
+from django_pgbus.storage.formats.payload import decode, encode
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import run_enqueued
-from tests import jobs
+from tests.storage import jobs
 from tests.support import constrained
 
 said: list[str] = []
@@ -59,7 +59,7 @@ def test_hooks_are_nested_in_order():
     tracing.unregister(outer)
     said.clear()
     run_enqueued()
-    assert said == ["inner before tests.jobs.note, x", "inner after succeeded"]
+    assert said == ["inner before tests.storage.jobs.note, x", "inner after succeeded"]
     tracing.unregister(inner)
     assert tracing.hooks == ()
 
@@ -118,7 +118,7 @@ def test_a_hook_for_runs_alone_writes_nothing():
     jobs.note.enqueue(1)
     assert Message.objects.get().payload == '{"args":[1],"kwargs":{}}'
     run_enqueued()
-    assert said == ["inner before tests.jobs.note, None", "inner after succeeded"]
+    assert said == ["inner before tests.storage.jobs.note, None", "inner after succeeded"]
 
 
 @pytest.mark.django_db

@@ -10,8 +10,9 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.db.transaction import TransactionManagementError
 
-from django_pgbus import await_for_result, control, task, wait_for_result
+from django_pgbus import await_for_result, task, wait_for_result
 from django_pgbus.compat import TaskResultDoesNotExist
+from django_pgbus.runtime import control
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.formats import payload
+from django_pgbus.storage.formats import payload
 
 
 @pytest.fixture(params=["orjson", "json"])

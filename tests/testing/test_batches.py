@@ -7,7 +7,7 @@ from django.test import TestCase
 from django_pgbus import Batch
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.batches import tasks
-from tests.jobs import fails, noop
+from tests.storage.jobs import fails, noop
 
 
 class Batches(TestCase):

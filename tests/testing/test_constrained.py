@@ -9,10 +9,10 @@ import pytest
 from django.test import TestCase
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Snooze, limits_concurrency, task
-from django_pgbus.jobs.claim import claim, pick_up
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
-from django_pgbus.queues.claimer import Claimer
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.jobs.claim import claim, pick_up
+from django_pgbus.storage.queues.claimer import Claimer
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, enqueued, run_enqueued
 from tests.support.constrained import alone_and_one, alone_or_none, one, one_or_error, unique

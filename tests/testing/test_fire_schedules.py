@@ -96,7 +96,7 @@ def test_slots_during_a_pause_are_not_enqueued():
 
 
 @pytest.mark.parametrize(
-    ("broken", "error"), [({"task": "tests.jobs.gone"}, ImportError), ({"payload": "[]"}, ValueError)]
+    ("broken", "error"), [({"task": "tests.storage.jobs.gone"}, ImportError), ({"payload": "[]"}, ValueError)]
 )
 def test_a_broken_schedule_raises_each_time_after_the_others_have_fired(broken, error, monkeypatch):
     monkeypatch.setattr(firing, "MAX_SCHEDULES", 1)

@@ -16,7 +16,7 @@ from django.utils import timezone
 
 from django_pgbus import apps
 from django_pgbus.models import ConsumerGroup, Schedule, Subscription
-from django_pgbus.postgres.sql import HAS_TEST_MARK, MARK_TEST_DATABASE
+from django_pgbus.storage.postgres.sql import HAS_TEST_MARK, MARK_TEST_DATABASE
 from django_pgbus.testing import consume_stream
 from django_pgbus.worker import sql, under_test
 from tests.support.ranges import a_group, a_stream, empty_registries

@@ -8,9 +8,9 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.postgres.keys import stored
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.keys import Search, unique_keys
+from django_pgbus.operations.reporting.keys import Search, unique_keys
+from django_pgbus.storage.postgres.keys import stored
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.uniqueness import stats
 from tests.support import rows
 from tests.support.factories import (

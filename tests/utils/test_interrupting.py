@@ -11,10 +11,10 @@ from traceback import walk_stack
 import pytest
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
-from django_pgbus.jobs.outcomes import DeadLettered
-from django_pgbus.queues.leases import LeaseDoubt
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
+from django_pgbus.storage.jobs.outcomes import DeadLettered
+from django_pgbus.storage.queues.leases import LeaseDoubt
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.factories import StreamConsumerFactory
 from tests.support.queueing import COMMITTED, claim_one, put
@@ -112,7 +112,7 @@ def test_a_run_that_ended_in_time_is_not_interrupted(delivery):
 
 def test_a_last_moment_interruption_is_raised_by_disarm_and_nothing_stays_armed(delivery):
     """The job has returned; the interrupt hits `disarm` itself, before it has disarmed anything."""
-    delivery.task = "tests.jobs.hurried"
+    delivery.task = "tests.storage.jobs.hurried"
     watch = TimeoutWatch()
     real = watch.disarm
 
@@ -127,7 +127,7 @@ def test_a_last_moment_interruption_is_raised_by_disarm_and_nothing_stays_armed(
 
 
 def test_an_interruption_while_the_timer_is_being_set_leaves_nothing_armed(delivery):
-    delivery.task = "tests.jobs.hurried"
+    delivery.task = "tests.storage.jobs.hurried"
     watch = TimeoutWatch()
 
     def hit():

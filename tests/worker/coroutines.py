@@ -8,15 +8,15 @@ import uuid
 import pytest
 from asgiref.sync import SyncToAsync
 
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from tests.processes.support.harness import until
 from tests.support.factories import DeliveryFactory
 
 
 class CoroutineDeliveryFactory(DeliveryFactory):
-    task = "tests.jobs.anote"
+    task = "tests.storage.jobs.anote"
     payload = '{"args": [1], "kwargs": {}}'
 
 

@@ -12,8 +12,8 @@ import pytest
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, publish, signals, subscribe, task, workflows
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import thread_calls
 from django_pgbus.models import DeadLetter, Subscription
+from django_pgbus.runtime.execution import thread_calls
 from tests.support.consumer_groups import ALL_STREAMS, COMMITTED_WITH_AUTH, _only_declared_groups, failed
 from tests.support.ranges import a_group, a_stream
 from tests.support.running import a_worker

@@ -5,8 +5,8 @@ import contextlib
 from datetime import timedelta
 
 from django_pgbus import limits_concurrency, task
-from django_pgbus.execution import thread_calls
 from django_pgbus.models import Archived, DeadLetter
+from django_pgbus.runtime.execution import thread_calls
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.waiting import until

@@ -13,9 +13,9 @@ import pytest
 from django.db import connection
 
 from django_pgbus import task
-from django_pgbus.execution.executor import Requeued
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import Success
+from django_pgbus.runtime.execution.executor import Requeued
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
 from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.worker.coroutines import CoroutineDeliveryFactory

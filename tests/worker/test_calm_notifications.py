@@ -7,9 +7,9 @@ import json
 import pytest
 from django.db import OperationalError, connection
 
-from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
-from django_pgbus.queues import wake
-from django_pgbus.queues.claimer import Claimer
+from django_pgbus.storage.postgres.listen import CHANNEL, Calm, Listener, decode, encode
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.claimer import Claimer
 from django_pgbus.worker.claiming import cancellations
 from tests.support.consumer import clock as clock
 from tests.support.consumer import run_for_a_while

@@ -8,12 +8,12 @@ from unittest import mock
 
 import pytest
 
-from django_pgbus.execution.executor import Committed, Requeued
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.queues import start_marks
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.runtime.execution.executor import Committed, Requeued
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.storage.queues import start_marks
+from django_pgbus.storage.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import worker_process as read_pacing

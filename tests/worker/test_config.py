@@ -13,7 +13,7 @@ from django_pgbus import task
 from django_pgbus.compat import InvalidTask
 from django_pgbus.management import argument_types
 from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan, make_plan, parse_queues
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.worker.plans import process_plan
 
 

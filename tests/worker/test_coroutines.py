@@ -10,10 +10,10 @@ import pytest
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished, task_started
-from django_pgbus.execution import deciding
-from django_pgbus.execution.executor import Executor, Requeued, Success
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
+from django_pgbus.runtime.execution import deciding
+from django_pgbus.runtime.execution.executor import Executor, Requeued, Success
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.processes.support.harness import until
 from tests.support.running import a_plan
@@ -95,7 +95,7 @@ def test_a_failure_reported_during_cancellation_stays_a_failure(pool, outcomes, 
         return tell(run, error)
 
     monkeypatch.setattr(deciding, "after_exception", slowly)
-    job = CoroutineDeliveryFactory(task="tests.jobs.sleeps_for_ever")
+    job = CoroutineDeliveryFactory(task="tests.storage.jobs.sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'
     put(pool, job)
     assert heard.wait(10)
@@ -115,7 +115,7 @@ async def blocks_the_loop():
 
 
 def test_an_async_run_past_its_hard_limit_is_stuck_until_it_ends(pool, outcomes, monkeypatch):
-    monkeypatch.setattr("django_pgbus.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
+    monkeypatch.setattr("django_pgbus.runtime.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
     loop_released.clear()
     job = own("blocks_the_loop", '{"args": [], "kwargs": {}}')
     watch = pool.executor._watch

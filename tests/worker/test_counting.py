@@ -8,22 +8,22 @@ import pytest
 from django.db import ProgrammingError
 
 from django_pgbus import signals
-from django_pgbus.execution.executor import Committed, Requeued, Superseded
 from django_pgbus.insights import counting
 from django_pgbus.insights.counting import Counter, run_outcome_of
 from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import RunCount
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.runtime.execution.executor import Committed, Requeued, Superseded
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
-from tests import jobs
 from tests.events import sample_handlers
 from tests.insights.rows import NUMBERS
+from tests.storage import jobs
 from tests.support.factories import TimedDeliveryFactory
 from tests.support.queueing import COMMITTED, claim, claim_one, put, requeue
 from tests.support.running import a_worker, run_burst
@@ -57,9 +57,9 @@ def test_successes_failures_and_snoozes_are_counted():
     assert (found.number, sum(found.run), sum(found.wait)) == (7, 7, 7)
     assert 0 < found.longest <= found.run_seconds
     assert {runs.task: numbers(runs) for runs in by_task(HOUR)} == {
-        "tests.jobs.note": {"succeeded": 3},
-        "tests.jobs.fails": {"failed": 2, "dead": 1},
-        "tests.jobs.snoozes": {"snoozed": 1},
+        "tests.storage.jobs.note": {"succeeded": 3},
+        "tests.storage.jobs.fails": {"failed": 2, "dead": 1},
+        "tests.storage.jobs.snoozes": {"snoozed": 1},
     }
     assert [runs.queue for runs in by_queue(HOUR)] == ["default"]
 
@@ -71,8 +71,8 @@ def test_async_transactional_and_event_runs_are_counted_too():
     assert run_burst("*,@*") == 0
     found = {(runs.task, runs.event): numbers(runs) for runs in by_task(HOUR)}
     assert found == {
-        ("tests.jobs.anote", False): {"succeeded": 1},
-        ("tests.jobs.noop", False): {"succeeded": 1},
+        ("tests.storage.jobs.anote", False): {"succeeded": 1},
+        ("tests.storage.jobs.noop", False): {"succeeded": 1},
         (sample_handlers.ONCE, True): {"succeeded": 1},
     }
     assert sum(overall(HOUR).wait) == 3

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus import Batch
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops import dispatcher
 from django_pgbus.worker.loops.dispatcher import Dispatcher

@@ -10,8 +10,8 @@ import pytest
 from django.db import OperationalError, connections
 
 from django_pgbus.models import Worker
-from django_pgbus.queues import leases
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues import leases
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop, Process

@@ -11,7 +11,7 @@ import pytest
 from django.db import OperationalError
 
 from django_pgbus import signals
-from django_pgbus.plugins.loops import Loop, backoff
+from django_pgbus.runtime.plugins.loops import Loop, backoff
 
 
 class Steps(Loop):

@@ -17,11 +17,11 @@ from django.db import OperationalError
 
 from django_pgbus import concurrency, current_job, limits_concurrency, task, workflows
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.execution import aborting, timeouts
-from django_pgbus.execution.executor import Executor, Superseded
-from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, Aborted, TimeoutWatch
 from django_pgbus.models import EntryException
-from django_pgbus.queues import leases
+from django_pgbus.runtime.execution import aborting, timeouts
+from django_pgbus.runtime.execution.executor import Executor, Superseded
+from django_pgbus.runtime.execution.timeouts import HARD_MARGIN_SECONDS, Aborted, TimeoutWatch
+from django_pgbus.storage.queues import leases
 from django_pgbus.streams import logs
 from django_pgbus.worker.lost_runs import LostRuns
 from django_pgbus.worker.pools import child

@@ -9,15 +9,15 @@ from unittest import mock
 
 import pytest
 
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.isolation import interception
-from django_pgbus.jobs import operations
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.runtime.isolation import interception
+from django_pgbus.storage.jobs import operations
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import Range
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests import jobs
+from tests.storage import jobs
 from tests.support.factories import DeliveryFactory, StreamConsumerFactory
 from tests.support.queueing import COMMITTED, claim_one, make_due, state
 from tests.support.running import a_plan, a_worker

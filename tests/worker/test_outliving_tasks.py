@@ -14,10 +14,10 @@ from asgiref.sync import SyncToAsync, async_to_sync, sync_to_async
 from django.db import connection
 
 from django_pgbus import signals, task
-from django_pgbus.execution import scope, thread_calls, timeouts
-from django_pgbus.isolation import interception
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import Success
+from django_pgbus.runtime.execution import scope, thread_calls, timeouts
+from django_pgbus.runtime.isolation import interception
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
 from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.worker.coroutines import CoroutineDeliveryFactory

@@ -10,12 +10,12 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from django_pgbus.models import Message
-from django_pgbus.plugins.loops import ConnectedLoop
-from django_pgbus.postgres import Statement
-from django_pgbus.postgres.listen import Listener
-from django_pgbus.postgres.own_connection import close, own_connection
+from django_pgbus.runtime.plugins.loops import ConnectedLoop
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.postgres.listen import Listener
+from django_pgbus.storage.postgres.own_connection import close, own_connection
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs
-from tests.jobs import note
+from tests.storage.jobs import note
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
 

@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 
 from django_pgbus import workflows
-from django_pgbus.execution import programs
+from django_pgbus.runtime.execution import programs
 from django_pgbus.utils import internals
 from django_pgbus.worker import run
 from django_pgbus.workflows import activity, failures, patience, steps

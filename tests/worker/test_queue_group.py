@@ -7,8 +7,8 @@ from unittest import mock
 
 import pytest
 
-from django_pgbus.execution.runnable import Runnable
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.runtime.execution.runnable import Runnable
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup

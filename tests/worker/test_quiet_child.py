@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.execution import shortages
-from django_pgbus.queues.message import Delivery, ProgressReport
+from django_pgbus.runtime.execution import shortages
+from django_pgbus.storage.queues.message import Delivery, ProgressReport
 from django_pgbus.worker.pools import child, processes
 from tests.support.factories import DeliveryFactory
 

@@ -7,13 +7,13 @@ import uuid
 import pytest
 from django.db import connection
 
-from django_pgbus.queues import sweeps
-from django_pgbus.queues.models import Delayed, Message
+from django_pgbus.storage.queues import sweeps
+from django_pgbus.storage.queues.models import Delayed, Message
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.constrained import enqueue, one, parked
 from tests.support.factories import RunningMessageFactory, from_now
 from tests.support.guards import skipping_promotion_check

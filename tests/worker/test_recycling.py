@@ -6,7 +6,7 @@ import mmap
 
 import pytest
 
-from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.worker.recycling import JobBudget, reason_to_recycle, resident_memory
 from tests.worker.plans import process_plan
 

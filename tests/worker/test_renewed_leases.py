@@ -8,12 +8,12 @@ import pytest
 
 from django_pgbus import circuit_breaker, task, workflows
 from django_pgbus.exceptions import Snooze
-from django_pgbus.execution import scope
-from django_pgbus.execution.executor import Requeued, Superseded
-from django_pgbus.execution.timeouts import Aborted
-from django_pgbus.jobs.outcomes import Cancelled, Rescheduled, Success
-from django_pgbus.queues import leases
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import scope
+from django_pgbus.runtime.execution.executor import Requeued, Superseded
+from django_pgbus.runtime.execution.timeouts import Aborted
+from django_pgbus.storage.jobs.outcomes import Cancelled, Rescheduled, Success
+from django_pgbus.storage.queues import leases
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.streams import logs
 from django_pgbus.workflows.run import WorkflowRun
 from tests.support.queueing import COMMITTED, claim_one, holding

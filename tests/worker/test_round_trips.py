@@ -11,8 +11,8 @@ from django.db import connection
 from psycopg.pq import TransactionStatus
 
 from django_pgbus import enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
-from django_pgbus.isolation import interception
 from django_pgbus.models import Archived
+from django_pgbus.runtime.isolation import interception
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.sessions import execute

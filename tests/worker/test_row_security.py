@@ -7,7 +7,7 @@ import secrets
 import pytest
 from django.db import connection
 
-from django_pgbus.postgres.sql import MISSING_PRIVILEGES
+from django_pgbus.storage.postgres.sql import MISSING_PRIVILEGES
 from tests.support.privileges import skip_unless_superuser
 
 

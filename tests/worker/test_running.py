@@ -10,7 +10,7 @@ import pytest
 from django_pgbus import signals, task
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.worker.pools.threads import ThreadPool
-from tests import jobs
+from tests.storage import jobs
 from tests.support.factories import DeliveryFactory
 from tests.support.running import a_worker, run_burst
 from tests.support.waiting import until

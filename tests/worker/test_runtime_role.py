@@ -10,18 +10,18 @@ import pytest
 from django.db import ProgrammingError, transaction
 
 from django_pgbus import recurring, schedule
-from django_pgbus.doctor import permissions, server_sql, vacuum
 from django_pgbus.limits.admission_sql import FUNCTIONS
-from django_pgbus.plugins.findings import Grade
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.operations.doctor import permissions, server_sql, vacuum
+from django_pgbus.runtime.plugins.findings import Grade
 from django_pgbus.schedules import doctor
 from django_pgbus.schedules.clock import rewind
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
-from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
+from tests.storage.jobs import noop
 from tests.streams.logs import age, made, numbers, payloads
 from tests.support.enqueue_functions import EVERY_WAY, enqueue_in_every_way
 from tests.support.privileges import skip_unless_superuser

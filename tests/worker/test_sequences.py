@@ -12,8 +12,8 @@ from django.db import IntegrityError, connection, models
 
 from django_pgbus import Batch
 from django_pgbus.models import Cursor, Message, StreamLog, Subscription
-from django_pgbus.postgres import sequences as one_sequence
-from django_pgbus.postgres.sequences import advance
+from django_pgbus.storage.postgres import sequences as one_sequence
+from django_pgbus.storage.postgres.sequences import advance
 from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.execution import shortages
-from django_pgbus.jobs import operations
 from django_pgbus.limits import acquiring
-from django_pgbus.reporting.health import health_report
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.runtime.execution import shortages
+from django_pgbus.storage.jobs import operations
 from tests.support.constrained import enqueue, one
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker, run_burst

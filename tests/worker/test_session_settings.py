@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from django.db import connections, transaction
 
-from django_pgbus.plugins.loops import ConnectedLoop
+from django_pgbus.runtime.plugins.loops import ConnectedLoop
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
 

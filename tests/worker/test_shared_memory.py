@@ -9,14 +9,14 @@ import uuid
 
 import pytest
 
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
-from django_pgbus.queues.claimer import Claimer
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.outcomes import HeldMessage
+from django_pgbus.storage.queues.claimer import Claimer
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState
-from tests import jobs
+from tests.storage import jobs
 from tests.support.waiting import until
 from tests.worker.shared_memory_child import write_and_wait
 

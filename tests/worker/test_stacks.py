@@ -17,10 +17,10 @@ from django.urls import reverse
 
 from django_pgbus import JobCancelled, cancel, signals, task, workflows
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.execution import killed, sampling
 from django_pgbus.models import Message
-from django_pgbus.queues import stacks
-from django_pgbus.queues.stacks import Frame
+from django_pgbus.runtime.execution import killed, sampling
+from django_pgbus.storage.queues import stacks
+from django_pgbus.storage.queues.stacks import Frame
 from tests.support.markup import ESCAPED, EVIL, harmless
 from tests.support.queueing import COMMITTED, claim_one, put, requeue
 from tests.support.running import a_worker

@@ -12,9 +12,9 @@ import pytest
 from django.db import OperationalError, connection, connections, transaction
 
 from django_pgbus import task
-from django_pgbus.plugins import loops as base
-from django_pgbus.postgres import is_connection_loss, stall_detection
-from django_pgbus.postgres.own_connection import close, own_connection
+from django_pgbus.runtime.plugins import loops as base
+from django_pgbus.storage.postgres import is_connection_loss, stall_detection
+from django_pgbus.storage.postgres.own_connection import close, own_connection
 from django_pgbus.worker.loops import listener
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop

@@ -18,7 +18,7 @@ from django.test import override_settings
 
 from django_pgbus import signals
 from django_pgbus.management import argument_types
-from django_pgbus.postgres.listen import Listener
+from django_pgbus.storage.postgres.listen import Listener
 from django_pgbus.worker import django_setup, migration_wait, run, under_test
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import exit_codes

@@ -18,7 +18,7 @@ def reopen_logs(number, frame):
     [(signal.SIG_DFL, ShutdownStage.DRAIN), (signal.SIG_IGN, ShutdownStage.RUN), (reopen_logs, ShutdownStage.RUN)],
 )
 def test_sighup_drains_only_a_process_that_it_would_have_killed(before, stage, supervised, monkeypatch):
-    monkeypatch.setattr("django_pgbus.execution.stop_signal.StopSignal.received", False)
+    monkeypatch.setattr("django_pgbus.runtime.execution.stop_signal.StopSignal.received", False)
     original = signal.signal(signal.SIGHUP, before)
     try:
         with contextlib.closing(ShutdownRequests()) as shutdown:

@@ -18,12 +18,12 @@ from asgiref.sync import SyncToAsync, sync_to_async
 from django.db import connections, transaction
 
 from django_pgbus import task
-from django_pgbus.execution import programs, scope
-from django_pgbus.execution.executor import Executor, Requeued, Superseded
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.models import EntryException
-from django_pgbus.postgres import cancelling
+from django_pgbus.runtime.execution import programs, scope
+from django_pgbus.runtime.execution.executor import Executor, Requeued, Superseded
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.jobs.outcomes import Cancelled
+from django_pgbus.storage.postgres import cancelling
 from django_pgbus.streams import logs
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.support.queueing import COMMITTED

@@ -11,8 +11,8 @@ from django.contrib.auth.models import Group
 from django.db import ProgrammingError, connections
 
 from django_pgbus import task
-from django_pgbus.execution import thread_calls
-from django_pgbus.execution.executor import Requeued
+from django_pgbus.runtime.execution import thread_calls
+from django_pgbus.runtime.execution.executor import Requeued
 from tests.support.queueing import state
 from tests.support.running import a_worker
 from tests.support.sessions import execute
@@ -127,7 +127,7 @@ async def fails_beside_a_call(number):
 
 def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):
     judged = threading.Event()
-    monkeypatch.setattr("django_pgbus.execution.executor.outcome_if_stopped", lambda call: judged.set())
+    monkeypatch.setattr("django_pgbus.runtime.execution.executor.outcome_if_stopped", lambda call: judged.set())
     started(pool, "blocks")
     assert inside.wait(TIMEOUT_SECONDS)
     started(pool, "fails_beside_a_call")

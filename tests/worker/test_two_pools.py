@@ -10,10 +10,10 @@ import pytest
 from django.db import connections
 
 from django_pgbus import enqueue_many, limits_rate, task
-from django_pgbus.postgres import Statement, pooler
-from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
-from django_pgbus.queues import claim_sql
+from django_pgbus.storage.postgres import Statement, pooler
+from django_pgbus.storage.postgres.own_connection import PIN_PLANS
+from django_pgbus.storage.postgres.statement import MAX_CACHED_CHARACTERS
+from django_pgbus.storage.queues import claim_sql
 from tests.support.consumer import pools as pools
 from tests.support.consumer import run_for_a_while
 from tests.support.plans import explained

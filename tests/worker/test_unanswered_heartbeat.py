@@ -6,7 +6,7 @@ import threading
 
 from django_pgbus import task
 from django_pgbus.exceptions import TaskSuperseded
-from django_pgbus.queues import leases
+from django_pgbus.storage.queues import leases
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -32,7 +32,9 @@ def test_runs_are_stopped_and_nothing_is_claimed_while_the_heartbeat_hangs(monke
     with a_worker(lease=1.0, beat=0.2) as worker:
         assert runs.wait(TIMEOUT_SECONDS)
         monkeypatch.setattr(leases, "renew", lambda *args: answered.wait() and real(*args))
-        monkeypatch.setattr("django_pgbus.jobs.recover.requeue_expired", lambda *args: [])  # A new claim tells too.
+        monkeypatch.setattr(
+            "django_pgbus.storage.jobs.recover.requeue_expired", lambda *args: []
+        )  # A new claim tells too.
         try:
             assert told.wait(TIMEOUT_SECONDS)
             until(lambda: not worker.process._consumer.may_claim)

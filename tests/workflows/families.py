@@ -8,8 +8,8 @@ from unittest import mock
 import pytest
 
 from django_pgbus import GiveUp, Limit, current_batch, task, workflows
-from django_pgbus.jobs import operations
 from django_pgbus.models import StoredStep
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.run import decode
 

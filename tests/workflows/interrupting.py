@@ -20,11 +20,11 @@ from django.db import connection, connections, transaction
 
 from django_pgbus import GiveUp, Snooze, TryLater, Unique, task, workflows
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
-from django_pgbus.execution import scope, thread_calls
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import StoredOutcome
+from django_pgbus.runtime.execution import scope, thread_calls
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.jobs import end, recover
+from django_pgbus.storage.jobs.outcomes import StoredOutcome
 from django_pgbus.workflows import history, patience, store
 from tests.support.constrained import claim_and_pick_up
 from tests.support.queueing import requeue

@@ -7,8 +7,8 @@ from unittest import mock
 from django.db import connection
 
 from django_pgbus import task, workflows
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import make_due
 from tests.support.sessions import execute

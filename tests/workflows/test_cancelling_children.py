@@ -9,10 +9,10 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, Delayed, Message
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import hooks, stats
 from django_pgbus.workflows.sweeps import ChildCanceller

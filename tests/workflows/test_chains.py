@@ -15,13 +15,13 @@ from django.utils import translation
 from django_pgbus import Batch, cancel, workflows
 from django_pgbus.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobNotUnique
-from django_pgbus.execution.executor import Executor
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.formats.document import context_in, headers_in
-from django_pgbus.jobs import end, operations, recover
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
-from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.runtime.execution.executor import Executor
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.storage.formats.document import context_in, headers_in
+from django_pgbus.storage.jobs import end, operations, recover
+from django_pgbus.storage.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import advancing, chain, get_chain, ignore_previous

@@ -17,7 +17,7 @@ from asgiref.sync import sync_to_async
 from django.db import connections
 
 from django_pgbus import Snooze, TryLater, workflows
-from django_pgbus.queues.message import current_job
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
 from django_pgbus.workflows import history, mailbox, patience, scheduling, store
 from tests.support.queueing import make_due

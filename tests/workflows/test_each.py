@@ -17,7 +17,7 @@ from django.test.utils import isolate_apps
 
 from django_pgbus import get_progress, workflows
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.queues.message import current_job
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.support.factories import CustomerFactory, OrderFactory, UserFactory

@@ -28,11 +28,11 @@ from django_pgbus import (
 )
 from django_pgbus.batches import finish
 from django_pgbus.exceptions import ConcurrencyLimitExceeded
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, DeadLetter, Message, StoredStep, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, history, waking

@@ -13,13 +13,13 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
 
 from django_pgbus import GiveUp, InvalidPayload, Limit, Snooze, TryLater, Unique, cancel, task, workflows
-from django_pgbus.execution import scope
-from django_pgbus.formats.document import context_in
-from django_pgbus.jobs import operations, recover
 from django_pgbus.models import Compensation, Message
-from django_pgbus.queues import operation_sql
-from django_pgbus.queues.sweeps import purge_archive, purge_dead_letters
-from django_pgbus.reporting.job import read_job
+from django_pgbus.operations.reporting.job import read_job
+from django_pgbus.runtime.execution import scope
+from django_pgbus.storage.formats.document import context_in
+from django_pgbus.storage.jobs import operations, recover
+from django_pgbus.storage.queues import operation_sql
+from django_pgbus.storage.queues.sweeps import purge_archive, purge_dead_letters
 from django_pgbus.tasks import create, redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, compensations

@@ -9,11 +9,11 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import concurrency, ensures_uniqueness, limits_concurrency, task, workflows
-from django_pgbus.execution import killed
-from django_pgbus.jobs import operations, recover
-from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.acquiring import acquire
 from django_pgbus.models import Message
+from django_pgbus.runtime.execution import killed
+from django_pgbus.storage.jobs import operations, recover
+from django_pgbus.storage.jobs.outcomes import HeldMessage
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import claim, claim_one
 from tests.support.sessions import execute

@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus import cancel, workflows
 from django_pgbus.models import DeadLetter
-from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.storage.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute

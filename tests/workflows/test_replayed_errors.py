@@ -21,8 +21,8 @@ from django.db import IntegrityError, connection, transaction
 
 from django_pgbus import workflows
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.formats.payload import decode_result
-from django_pgbus.reporting.job import read_job
+from django_pgbus.operations.reporting.job import read_job
+from django_pgbus.storage.formats.payload import decode_result
 from django_pgbus.workflows.errors import error_from_value, error_to_value, without_details
 from django_pgbus.workflows.run import encode_value
 from tests.workflows.scripted import effects, error_classes, run_to_end, write_effect

@@ -26,10 +26,10 @@ from django_pgbus import (
     task,
     workflows,
 )
-from django_pgbus.formats.document import options_in
-from django_pgbus.jobs import end, operations
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.models import Compensation, DeadLetter, Message
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs import end, operations
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, advancing

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import cancel, task, workflows
 from django_pgbus.models import Archived
-from django_pgbus.queues import purging, sweeps
+from django_pgbus.storage.queues import purging, sweeps
 from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.models import StoredStep
 from django_pgbus.workflows.sending import send_in

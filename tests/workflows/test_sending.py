@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 
 from django_pgbus import InvalidPayload, workflows
-from django_pgbus.formats.payload import decode_result
+from django_pgbus.storage.formats.payload import decode_result
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, stats
 from django_pgbus.workflows.models import WorkflowMessageId

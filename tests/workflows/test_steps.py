@@ -17,10 +17,10 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel, workflows
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.execution.executor import Requeued
-from django_pgbus.jobs.outcomes import Cancelled, Rescheduled, Success
 from django_pgbus.models import DeadLetter, Message
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution.executor import Requeued
+from django_pgbus.storage.jobs.outcomes import Cancelled, Rescheduled, Success
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import run as run_module

@@ -9,13 +9,13 @@ import pytest
 
 import django_pgbus
 from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, schedule, task, workflows
-from django_pgbus.actions.workflows import SEND
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.events import sql as event_sql
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.jobs import constraints, operations
 from django_pgbus.models import DeadLetter, Message, ProcessedEvent, StoredStep, WorkflowMessage
+from django_pgbus.operations.actions.workflows import SEND
+from django_pgbus.storage.jobs import constraints, operations
 from django_pgbus.tasks import redriving
 from django_pgbus.workflows import waking
 from tests.brokers import inbox_tasks

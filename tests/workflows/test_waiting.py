@@ -14,8 +14,8 @@ from django.utils import timezone
 
 from django_pgbus import signals, task, workflows
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import operations
 from django_pgbus.models import Delayed
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, store, waking

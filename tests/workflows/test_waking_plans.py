@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.postgres import Statement
-from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.postgres.own_connection import BY_INDEX, PIN_PLANS
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import children_sql, mailbox_sql, sql, stats_sql
 from tests.support.plans import explained

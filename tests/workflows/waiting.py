@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from unittest import mock
 
 from django_pgbus import task, workflows
-from django_pgbus.formats import payload
-from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import AwaitedStep, Rescheduled
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.jobs import end, recover
+from django_pgbus.storage.jobs.outcomes import AwaitedStep, Rescheduled
 from django_pgbus.testing.inline import _InlineExecutor
 from django_pgbus.workflows import store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from django.db import transaction
 
-from django_pgbus.jobs import operations
+from django_pgbus.storage.jobs import operations
 from django_pgbus.streams import retry_entries
 from django_pgbus.tasks import redriving
 from tests.processes.support.harness import execute

@@ -54,7 +54,7 @@ REAL = (
 )
 MAIN_TESTS = [
     *(f"tests/{folder}" for folder in FOLDERS),
-    *(f"tests/execution/test_{name}.py" for name in ("descriptors", "programs", "shortages", "stop_signal")),
+    *(f"tests/runtime/execution/test_{name}.py" for name in ("descriptors", "programs", "shortages", "stop_signal")),
     *(f"tests/processes/test_{name}.py" for name in (*REAL, "suspended", "timeouts")),
     "tools/pooler/through.py",
 ]
@@ -62,7 +62,7 @@ SHORT = {
     "direct": ["tools/pooler/through.py"],
     "none": [
         "tools/pooler/through.py",
-        "tests/queues/races/test_fencing.py",
+        "tests/storage/queues/races/test_fencing.py",
         "tests/concurrency/races/test_slots.py",
         "tests/streams/races/test_ranges.py",
         "tests/processes/test_killed.py",

@@ -15,12 +15,18 @@ import pytest
 from django.db import connection, connections, transaction
 
 from django_pgbus import signals
-from django_pgbus.doctor import server
-from django_pgbus.plugins.findings import Grade
-from django_pgbus.postgres import Statement
-from django_pgbus.postgres.listen import Listener
-from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT, close, own_connection, prepare_statements
-from tests import jobs
+from django_pgbus.operations.doctor import server
+from django_pgbus.runtime.plugins.findings import Grade
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.postgres.listen import Listener
+from django_pgbus.storage.postgres.own_connection import (
+    PIN_PLANS,
+    STATEMENT_TIMEOUT,
+    close,
+    own_connection,
+    prepare_statements,
+)
+from tests.storage import jobs
 from tests.support.guards import waits
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
 from tests.support.running import a_worker
@@ -98,8 +104,8 @@ def test_a_worker_leaves_nothing_behind_on_the_sessions_of_the_pool():
 
 @pytest.mark.skipif(LISTEN != "none", reason="its own sessions go past the pooler")
 def test_it_would_leave_its_settings_behind_if_they_did_not_travel(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.own_connection.pooler_wrapper", lambda connection: None)
-    monkeypatch.setattr("django_pgbus.plugins.loops.prepare_statements", lambda connection: None)
+    monkeypatch.setattr("django_pgbus.storage.postgres.own_connection.pooler_wrapper", lambda connection: None)
+    monkeypatch.setattr("django_pgbus.runtime.plugins.loops.prepare_statements", lambda connection: None)
     work_through_it()
     found = traces()
     assert any(found.values())
@@ -170,7 +176,7 @@ def test_the_doctor_tells_the_same():
 @pytest.mark.skipif(LISTEN != "none", reason="LISTEN goes past the pooler")
 def test_what_arrives_on_the_session_that_sent_it_is_no_proof(monkeypatch):
     """It comes with the reply, whoever is lent the session: through an idle pooler a deaf worker would hear itself."""
-    monkeypatch.setattr("django_pgbus.postgres.listen.SELF_TEST_SECONDS", 0.2)
+    monkeypatch.setattr("django_pgbus.storage.postgres.listen.SELF_TEST_SECONDS", 0.2)
     with closing(Listener()) as listener:
         listener.open()
         listener._listen()

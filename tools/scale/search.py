@@ -112,7 +112,7 @@ def seed(rows: int) -> None:
 
 def measure(label: str, conditions: dict[str, Any]) -> float:
     """Print the figures of one search, and return the seconds that its slowest call took."""
-    from django_pgbus.reporting.search import JobFilter, find, parse_time
+    from django_pgbus.operations.reporting.search import JobFilter, find, parse_time
 
     times = {name: parse_time(conditions[name]) for name in ("since", "until") if name in conditions}
     wanted, took = JobFilter(**{**conditions, **times}), []

@@ -1,3 +1,3 @@
 """Base classes and helpers that all admin pages share."""
 
-from django_pgbus.reporting import formatting as formatting
+from django_pgbus.operations.reporting import formatting as formatting

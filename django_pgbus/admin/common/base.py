@@ -27,8 +27,8 @@ from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError,
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.admin.entries import Entry, SinglePageEntry, install_menu
 from django_pgbus.conf import database
-from django_pgbus.postgres.keys import key_problem
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.postgres.keys import key_problem
+from django_pgbus.storage.queues.stats import Count
 
 FORM_METHODS = ("GET", "HEAD", "POST")
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 
-from django_pgbus.reporting.entry_access import entry_access
+from django_pgbus.operations.reporting.entry_access import entry_access
 
 VIEW_ENTRIES: Final = "pgbus.view_stream_entries"
 

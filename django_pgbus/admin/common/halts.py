@@ -7,10 +7,10 @@ from typing import Any, Final
 from django.http import HttpRequest
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.actions.jobs import CANCEL, RETRY
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.limits.stats import HALTED
-from django_pgbus.queues.models import DeadLetter
+from django_pgbus.operations.actions.jobs import CANCEL, RETRY
+from django_pgbus.storage.queues.models import DeadLetter
 
 TEMPLATE: Final = "admin/pgbus/locks/repair.html"
 # A label names the dead letter, because the page or row around it may be about another job.

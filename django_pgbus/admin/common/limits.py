@@ -18,10 +18,10 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.conf import database
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.sql import ESTIMATE
-from django_pgbus.postgres.timeouts import CANCELED, time_limited
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.sql import ESTIMATE
+from django_pgbus.storage.postgres.timeouts import CANCELED, time_limited
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 
 if TYPE_CHECKING:  # Only the type stubs make `Paginator` generic.
     AnyPaginator = Paginator[Any]

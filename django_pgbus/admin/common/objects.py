@@ -16,11 +16,11 @@ from django.forms import Form
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.utils.translation import gettext
 
-from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.halts import halt_context
 from django_pgbus.conf import database
-from django_pgbus.queues.models import Archived
+from django_pgbus.operations.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.storage.queues.models import Archived
 from django_pgbus.utils.reprs import escaped
 
 # A project may override `confirm.html`, so these fields of a `Confirmation` keep their earlier names there.

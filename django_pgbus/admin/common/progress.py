@@ -15,7 +15,7 @@ from typing import Any, Final
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.jobs.stats import MAX_JOB_ID
+from django_pgbus.storage.jobs.stats import MAX_JOB_ID
 
 # The name of the hidden form field for each number in `ActionProgress`. One more, "about", is `total_is_lower_bound`.
 FORM_NAMES: Final = {"total": "total", "done": "done", "left": "left", "last_id": "after"}

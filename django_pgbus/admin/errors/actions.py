@@ -15,7 +15,6 @@ from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import HttpRequest, HttpResponse, QueryDict
 from django.utils.translation import gettext
 
-from django_pgbus.actions.jobs import CANCEL, RETRY, RETRY_OR_RUN, RUN_NOW, JobAction
 from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.entries import ErrorsEntry
@@ -23,10 +22,11 @@ from django_pgbus.admin.errors.filters import job_filter, read_filters, unsuppor
 from django_pgbus.admin.jobs.actions import ALL_MATCHES_LABELS
 from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.admin.jobs.selection import confirm_or_carry_out, permitted_states
-from django_pgbus.queues.models import DeadLetter, Delayed
-from django_pgbus.reporting import errors
-from django_pgbus.reporting.errors import GroupState
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.operations.actions.jobs import CANCEL, RETRY, RETRY_OR_RUN, RUN_NOW, JobAction
+from django_pgbus.operations.reporting import errors
+from django_pgbus.operations.reporting.errors import GroupState
+from django_pgbus.operations.reporting.job_status import Text
+from django_pgbus.storage.queues.models import DeadLetter, Delayed
 
 GROUP_STATES: Final = tuple(ErrorsEntry.tables)
 ACTION_BY_STATE_AND_ROUTE: Final[dict[tuple[GroupState, str], JobAction]] = {

@@ -11,8 +11,8 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.search import FILTER_LABELS
-from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.inputs import parse_time
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.operations.reporting.inputs import parse_time
 
 FILTERS: Final = ("task", "queue", "exception", "since", "until")
 JOBS_PAGE_ONLY_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]

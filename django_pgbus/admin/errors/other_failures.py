@@ -12,11 +12,11 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.concurrency.models import Semaphore
-from django_pgbus.queues.models import BlockedExecution
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import breakers
-from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.operations.reporting import breakers
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.operations.reporting.job_status import Text
+from django_pgbus.storage.queues.models import BlockedExecution
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
 

@@ -11,9 +11,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.entries import DeadLetterEntry
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
-from django_pgbus.jobs.stats import DEAD
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.job_status import DisplayStatus
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.job_status import DisplayStatus
+from django_pgbus.storage.jobs.stats import DEAD
 
 
 class DeadLetterAdmin(AllJobsAdmin, DeadLetterEntry):

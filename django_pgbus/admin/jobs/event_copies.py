@@ -29,14 +29,14 @@ from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.processed_events import is_rerun
 from django_pgbus.events.stats import MAX_COPIES, Copy
-from django_pgbus.formats.document import rerun_in
-from django_pgbus.jobs.stats import PARKED
-from django_pgbus.queues.models import BlockedExecution, Delayed
-from django_pgbus.reporting.awaited_code import need_of
-from django_pgbus.reporting.formatting import path_html, topic_html
-from django_pgbus.reporting.job_list import load_jobs
-from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import Code, Codes, Contents
+from django_pgbus.operations.reporting.awaited_code import need_of
+from django_pgbus.operations.reporting.formatting import path_html, topic_html
+from django_pgbus.operations.reporting.job_list import load_jobs
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.reporting.masking import Code, Codes, Contents
+from django_pgbus.storage.formats.document import rerun_in
+from django_pgbus.storage.jobs.stats import PARKED
+from django_pgbus.storage.queues.models import BlockedExecution, Delayed
 
 # The fields that a copy's page shows in place of a task's field. The result has no replacement, because a handler's
 # return value is not stored.

@@ -20,10 +20,10 @@ from django_pgbus.admin.jobs.paging import JobPage, Note
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.events.models import Subscription
-from django_pgbus.jobs.stats import KeyUsers
-from django_pgbus.queues.models import BlockedExecution
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import job_list
+from django_pgbus.operations.reporting import job_list
+from django_pgbus.storage.jobs.stats import KeyUsers
+from django_pgbus.storage.queues.models import BlockedExecution
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.tasks.results import parsed_id
 
 

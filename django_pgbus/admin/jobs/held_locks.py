@@ -15,7 +15,7 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.conf import database
 from django_pgbus.limits import concurrency_stats
-from django_pgbus.reporting.holders import describe_holders
+from django_pgbus.operations.reporting.holders import describe_holders
 from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 

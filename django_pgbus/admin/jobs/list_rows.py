@@ -18,17 +18,17 @@ from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.admin.jobs.paging import JobPage
 from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.concurrency.models import Semaphore
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.constraints import texts_for
-from django_pgbus.jobs.stats import KeyUsers, ListedJob
-from django_pgbus.progress import reporting as progress_reports
-from django_pgbus.progress.reporting import JobProgress
-from django_pgbus.queues.models import Delayed, Message
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.awaited_code import need_of
-from django_pgbus.reporting.export import last_traceback
-from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
-from django_pgbus.reporting.masking import Code, Contents, exception_class, listed_contents
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.awaited_code import need_of
+from django_pgbus.operations.reporting.export import last_traceback
+from django_pgbus.operations.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.operations.reporting.masking import Code, Contents, exception_class, listed_contents
+from django_pgbus.runtime.progress import reporting as progress_reports
+from django_pgbus.runtime.progress.reporting import JobProgress
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.constraints import texts_for
+from django_pgbus.storage.jobs.stats import KeyUsers, ListedJob
+from django_pgbus.storage.queues.models import Delayed, Message
 from django_pgbus.worker.models import Worker
 
 MAX_CHECKBOX_LABEL_CHARACTERS: Final = 200

@@ -9,8 +9,8 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.reporting.job import JobView
-from django_pgbus.reporting.job_log import in_local_time, shown_logs
+from django_pgbus.operations.reporting.job import JobView
+from django_pgbus.operations.reporting.job_log import in_local_time, shown_logs
 
 
 def log_rows(page: PgbusAdmin, request: HttpRequest, view: JobView) -> list[dict[str, Any]]:

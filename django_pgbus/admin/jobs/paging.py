@@ -23,13 +23,13 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, statement_timeout
 from django_pgbus.admin.jobs.search import InvalidSearchError, JobSearch
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.stats import KeyUsers, ListedJob
-from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.job_list import count_matches, load_jobs, ordered_ids
-from django_pgbus.reporting.job_status import Text
-from django_pgbus.reporting.search import Found, find
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.operations.reporting.job_list import count_matches, load_jobs, ordered_ids
+from django_pgbus.operations.reporting.job_status import Text
+from django_pgbus.operations.reporting.search import Found, find
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.stats import KeyUsers, ListedJob
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.tasks.results import parsed_id
 
 TABLE_LABELS: Final[dict[str, Text]] = {

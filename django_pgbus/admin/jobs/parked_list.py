@@ -14,9 +14,6 @@ from typing import Any, Final
 from django.http import HttpRequest
 from django.utils.translation import gettext
 
-from django_pgbus.actions.base import Action
-from django_pgbus.actions.jobs import CANCEL
-from django_pgbus.actions.keys import DISCARD_LOCK, DISCARD_PARKED, RELEASE, VIEW_LIMITED, VIEW_UNIQUE
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
@@ -24,17 +21,20 @@ from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import Semaphore
-from django_pgbus.jobs.constraints import texts_for
-from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import concurrency_stats
-from django_pgbus.queues import requirements
-from django_pgbus.queues.models import BlockedExecution
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import shares
-from django_pgbus.reporting.awaited_code import need_of
-from django_pgbus.reporting.holders import StuckLookup, describe_holders, longest_first, stuck_for
-from django_pgbus.reporting.holders_sql import HELD_KEYS
-from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.actions.base import Action
+from django_pgbus.operations.actions.jobs import CANCEL
+from django_pgbus.operations.actions.keys import DISCARD_LOCK, DISCARD_PARKED, RELEASE, VIEW_LIMITED, VIEW_UNIQUE
+from django_pgbus.operations.reporting import shares
+from django_pgbus.operations.reporting.awaited_code import need_of
+from django_pgbus.operations.reporting.holders import StuckLookup, describe_holders, longest_first, stuck_for
+from django_pgbus.operations.reporting.holders_sql import HELD_KEYS
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
+from django_pgbus.storage.jobs.constraints import texts_for
+from django_pgbus.storage.jobs.stats import ListedJob
+from django_pgbus.storage.queues import requirements
+from django_pgbus.storage.queues.models import BlockedExecution
+from django_pgbus.storage.queues.stats import Count
 
 MAX_HOLDERS: Final = 101  # One is named, and the others are counted.
 VIEW_PERMISSION_BY_KIND: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}

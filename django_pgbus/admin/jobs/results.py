@@ -13,12 +13,12 @@ from django.db.models import Model
 from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext, ngettext_lazy
 
-from django_pgbus.actions.jobs import Tally
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs.labels import MODELS
-from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.reporting.formatting import counted
+from django_pgbus.operations.actions.jobs import Tally
+from django_pgbus.operations.reporting.formatting import counted
+from django_pgbus.storage.jobs.stats import ListedJob
 
 MAX_REASON_MESSAGES: Final = 10
 MAX_IDS_PER_MESSAGE: Final = 10

@@ -24,12 +24,12 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.params import INVALID_CHARACTERS, clean_parameter
 from django_pgbus.events.text_ids import parse_event_id
-from django_pgbus.jobs import stats
-from django_pgbus.queues.models import DeadLetter, Delayed
-from django_pgbus.reporting import job_list
-from django_pgbus.reporting.inputs import is_unknown_short_name, resolve_name
-from django_pgbus.reporting.job_status import SystemSnapshot, Text
-from django_pgbus.reporting.search import JobFilter, parse_time
+from django_pgbus.operations.reporting import job_list
+from django_pgbus.operations.reporting.inputs import is_unknown_short_name, resolve_name
+from django_pgbus.operations.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.operations.reporting.search import JobFilter, parse_time
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.queues.models import DeadLetter, Delayed
 from django_pgbus.tasks.results import parsed_id
 
 ALL_STATES: Final = "all"

@@ -14,9 +14,9 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, statement_timeout
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.jobs.search import FINISHED, OUTCOMES, JobSearch
-from django_pgbus.jobs import stats
-from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.operations.reporting.job_status import Text
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 
 QUICK_TIMEOUT_MS: Final = 2_000
 ALL: Final = "all"

@@ -12,13 +12,13 @@ from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.actions.entries import REDRIVING
-from django_pgbus.actions.jobs import RETRY
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.overview.reading import OverviewData, Pages
-from django_pgbus.reporting import forcing, health
-from django_pgbus.reporting.health.wording import list_names
-from django_pgbus.reporting.notes import LongJob
+from django_pgbus.operations.actions.entries import REDRIVING
+from django_pgbus.operations.actions.jobs import RETRY
+from django_pgbus.operations.reporting import forcing, health
+from django_pgbus.operations.reporting.health.wording import list_names
+from django_pgbus.operations.reporting.notes import LongJob
 
 MAX_WARNINGS_PER_CODE: Final = 4  # One further alarm counts the rest.
 

@@ -18,9 +18,9 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.overview.reading import OverviewData, Pages
 from django_pgbus.insights.stats import Pace, Point
 from django_pgbus.limits.concurrency_stats import Parked
-from django_pgbus.queues import stats
-from django_pgbus.queues.stats import Count, QueueTotals
-from django_pgbus.reporting import health
+from django_pgbus.operations.reporting import health
+from django_pgbus.storage.queues import stats
+from django_pgbus.storage.queues.stats import Count, QueueTotals
 from django_pgbus.worker.stats import WorkerStats
 
 Card = dict[str, Any]

@@ -7,7 +7,6 @@ from typing import Any
 
 from django.utils import timezone
 
-from django_pgbus.actions.queues import Pause, Purge
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.overview import reading
 from django_pgbus.admin.overview.alarms import alarms
@@ -15,6 +14,7 @@ from django_pgbus.admin.overview.cards import cards, minute_rows
 from django_pgbus.admin.overview.reading import Pages
 from django_pgbus.admin.overview.tables import links_to_marked_tables, summary_tables
 from django_pgbus.conf import get_settings
+from django_pgbus.operations.actions.queues import Pause, Purge
 
 
 def overview(app_list: Sequence[dict[str, Any]], user: Any) -> dict[str, Any]:

@@ -23,16 +23,16 @@ from django_pgbus.insights import stats as insights
 from django_pgbus.insights.stats import Pace, Point, Window
 from django_pgbus.limits.concurrency_stats import parked
 from django_pgbus.limits.stats import StoppedCounts, stopped_params
-from django_pgbus.postgres.shared_reads import already_read, read_once, shared_reads
-from django_pgbus.queues import stats
-from django_pgbus.queues.stats import Count, Delays
-from django_pgbus.reporting import health
-from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
-from django_pgbus.reporting.breakers import OpenBreakers, outages
-from django_pgbus.reporting.health import Part, Readings
-from django_pgbus.reporting.health.locks import HaltedKeys, halted_keys
-from django_pgbus.reporting.notes import LongJob, long_jobs
-from django_pgbus.reporting.overview_sql import STOPPED_AND_BREAKERS
+from django_pgbus.operations.reporting import health
+from django_pgbus.operations.reporting.awaited_code import AwaitedCode, awaited_code
+from django_pgbus.operations.reporting.breakers import OpenBreakers, outages
+from django_pgbus.operations.reporting.health import Part, Readings
+from django_pgbus.operations.reporting.health.locks import HaltedKeys, halted_keys
+from django_pgbus.operations.reporting.notes import LongJob, long_jobs
+from django_pgbus.operations.reporting.overview_sql import STOPPED_AND_BREAKERS
+from django_pgbus.storage.postgres.shared_reads import already_read, read_once, shared_reads
+from django_pgbus.storage.queues import stats
+from django_pgbus.storage.queues.stats import Count, Delays
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import StreamState
 

@@ -19,11 +19,11 @@ from django_pgbus.admin.overview.reading import OverviewData, Pages
 from django_pgbus.admin.queues import state_of, to_segment
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.workers import worker_row
-from django_pgbus.postgres.stats import TableStats
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import health
-from django_pgbus.reporting.health import OpenTransaction
-from django_pgbus.reporting.queues import QueueView, queue_views
+from django_pgbus.operations.reporting import health
+from django_pgbus.operations.reporting.health import OpenTransaction
+from django_pgbus.operations.reporting.queues import QueueView, queue_views
+from django_pgbus.storage.postgres.stats import TableStats
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams.stats import StreamState
 from django_pgbus.worker.stats import Health, WorkerStats
 

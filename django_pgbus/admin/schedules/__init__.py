@@ -1,5 +1,5 @@
 """
-The Schedules page. Its actions (pause, resume, run now and delete) are in `django_pgbus/actions/schedules.py`.
+The Schedules page. Its actions (pause, resume, run now and delete) are in `django_pgbus/operations/actions/schedules.py`.
 
     page.py       the ModelAdmin: the list, and the views that add and edit
     detail.py     the page of one schedule

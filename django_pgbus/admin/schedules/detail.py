@@ -7,7 +7,6 @@ from typing import Any
 from django.http import HttpRequest
 from django.utils.translation import gettext
 
-from django_pgbus.actions.schedules import ACTIONS
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.schedules.forms import (
@@ -26,8 +25,9 @@ from django_pgbus.admin.schedules.states import (
 )
 from django_pgbus.admin.schedules.timing import shown_timing, timing_of
 from django_pgbus.admin.schedules.upcoming import shown_slots
-from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.operations.actions.schedules import ACTIONS
+from django_pgbus.operations.reporting.formatting import path_html
+from django_pgbus.operations.reporting.masking import Code, Contents
 from django_pgbus.schedules.history import read_runs
 from django_pgbus.schedules.missed import Skip, read_skips
 from django_pgbus.tasks.lookup import task_at

@@ -21,7 +21,6 @@ from django.utils.translation import gettext, override
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_variables
 
-from django_pgbus.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import FORM_METHODS, PgbusAdmin, requires_view_permission
 from django_pgbus.admin.common.objects import action_view
@@ -46,7 +45,8 @@ from django_pgbus.admin.schedules.upcoming import shown_slots, upcoming_context
 from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
-from django_pgbus.reporting.formatting import path_html
+from django_pgbus.operations.actions.schedules import ACTIONS, RUN, ScheduleAction
+from django_pgbus.operations.reporting.formatting import path_html
 from django_pgbus.schedules import operations, store
 from django_pgbus.schedules.models import Schedule
 

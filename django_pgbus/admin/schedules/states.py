@@ -22,11 +22,11 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.labels import MODELS_BY_STATE
-from django_pgbus.jobs import stats
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.missed import Skip, read_skips
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.stats import LATE_AFTER
+from django_pgbus.storage.jobs import stats
 
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
 STATES_WITHOUT_NEXT_RUN: Final = {"paused", "removed"}

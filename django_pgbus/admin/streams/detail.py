@@ -19,19 +19,19 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.actions.base import Action
-from django_pgbus.actions.entries import DISCARD_DEAD, REDRIVE_DEAD
-from django_pgbus.actions.groups import OVERRIDE, PAUSE, RESUME
-from django_pgbus.actions.rewinding import REWIND
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.streams import entries, failed
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.streams import estimate
+from django_pgbus.operations.actions.base import Action
+from django_pgbus.operations.actions.entries import DISCARD_DEAD, REDRIVE_DEAD
+from django_pgbus.operations.actions.groups import OVERRIDE, PAUSE, RESUME
+from django_pgbus.operations.actions.rewinding import REWIND
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.formatting import path_html
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.reporting.streams import estimate
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import (

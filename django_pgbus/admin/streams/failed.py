@@ -16,17 +16,24 @@ from django.utils.translation import gettext, ngettext, pgettext
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
-from django_pgbus.actions.entries import ALL_GROUPS, DISCARD, REDRIVE, REDRIVE_DEAD, SelectionAction, only_waits
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.streams import entries
-from django_pgbus.queues.models import DeadLetter, Delayed
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
-from django_pgbus.reporting.inputs import parse_position
-from django_pgbus.reporting.job_status import StatusKind, Text
-from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, exception_class
-from django_pgbus.reporting.streams import MAX_KEY_LENGTH, masked_entry
+from django_pgbus.operations.actions.entries import (
+    ALL_GROUPS,
+    DISCARD,
+    REDRIVE,
+    REDRIVE_DEAD,
+    SelectionAction,
+    only_waits,
+)
+from django_pgbus.operations.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
+from django_pgbus.operations.reporting.inputs import parse_position
+from django_pgbus.operations.reporting.job_status import StatusKind, Text
+from django_pgbus.operations.reporting.masking import MAX_PREVIEWED_BYTES, exception_class
+from django_pgbus.operations.reporting.streams import MAX_KEY_LENGTH, masked_entry
+from django_pgbus.storage.queues.models import DeadLetter, Delayed
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.browsing import dead_by_error
 from django_pgbus.streams.consumers import consumer_of

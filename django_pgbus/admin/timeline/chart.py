@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.operations.reporting.job_status import Text
 from django_pgbus.utils.timezones import aware
 
 MIN_BAR_PERCENT: Final = 0.6  # An instant must stay visible.

@@ -18,10 +18,10 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.timeline.chart import Row
-from django_pgbus.formats.document import options_in
-from django_pgbus.jobs.constraints import texts_for
-from django_pgbus.jobs.outcomes import EXPIRED
-from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs.constraints import texts_for
+from django_pgbus.storage.jobs.outcomes import EXPIRED
+from django_pgbus.storage.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.utils.timezones import aware
 
 

@@ -19,10 +19,10 @@ from django_pgbus.admin.timeline.history import history_rows
 from django_pgbus.admin.timeline.members import job_rows
 from django_pgbus.admin.timeline.steps import step_rows
 from django_pgbus.conf import database
-from django_pgbus.queues.models import DeadLetter
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.external import MAX_SHOWN_CANVAS_JOBS
-from django_pgbus.reporting.job import MAX_NEIGHBOURS
+from django_pgbus.operations.reporting.external import MAX_SHOWN_CANVAS_JOBS
+from django_pgbus.operations.reporting.job import MAX_NEIGHBOURS
+from django_pgbus.storage.queues.models import DeadLetter
+from django_pgbus.storage.queues.stats import Count
 
 MAX_ARGUMENT_CHARACTERS: Final = 300
 

@@ -14,12 +14,12 @@ from django_pgbus.admin.jobs.labels import MODELS, last_error
 from django_pgbus.admin.jobs.search import ALL_STATES
 from django_pgbus.admin.timeline.chart import Row
 from django_pgbus.batches import stats as batch_stats
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.queues.models import DeadLetter, Message
-from django_pgbus.reporting.job_list import load_jobs
-from django_pgbus.reporting.job_status import SystemSnapshot, describe_job
-from django_pgbus.reporting.masking import Contents, listed_contents
+from django_pgbus.operations.reporting.job_list import load_jobs
+from django_pgbus.operations.reporting.job_status import SystemSnapshot, describe_job
+from django_pgbus.operations.reporting.masking import Contents, listed_contents
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.stats import ListedJob
+from django_pgbus.storage.queues.models import DeadLetter, Message
 
 
 def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], snapshot: SystemSnapshot) -> dict[int, Row]:

@@ -19,16 +19,16 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 
-from django_pgbus.actions.workflows import SEND
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.timeline.chart import Row
 from django_pgbus.admin.timeline.members import batch_rows
 from django_pgbus.batches.models import Batch
 from django_pgbus.batches.stats import BatchStats
-from django_pgbus.queues.models import Archived, DeadLetter
-from django_pgbus.reporting.job import PAGE_SIZE, JobSteps, ShownStep
-from django_pgbus.reporting.job_status import StatusKind, Text
+from django_pgbus.operations.actions.workflows import SEND
+from django_pgbus.operations.reporting.job import PAGE_SIZE, JobSteps, ShownStep
+from django_pgbus.operations.reporting.job_status import StatusKind, Text
+from django_pgbus.storage.queues.models import Archived, DeadLetter
 from django_pgbus.workflows.patience import UNFINISHED_STEP
 from django_pgbus.workflows.stats import WAITING_KINDS, StepGroup
 

@@ -16,7 +16,7 @@ from django_pgbus.brokers.inbox.examining import RefusedMessage
 from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME, task_backends
 from django_pgbus.exceptions import MessageRefused
-from django_pgbus.postgres.values import texts
+from django_pgbus.storage.postgres.values import texts
 from django_pgbus.tasks.backend import PgbusBackend
 
 MAX_SUBJECT_LENGTH: Final = 1024

@@ -20,10 +20,10 @@ from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
-from django_pgbus.formats.document import Document
-from django_pgbus.formats.payload import Payload, encode_value
-from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.values import storable
+from django_pgbus.storage.formats.document import Document
+from django_pgbus.storage.formats.payload import Payload, encode_value
+from django_pgbus.storage.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.values import storable
 from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import prepare_call

@@ -30,8 +30,8 @@ from django_pgbus.brokers.inbox.state import BrokerContact, KnownInbox
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import Incoming, Transport
 from django_pgbus.exceptions import BrokerUnavailable
-from django_pgbus.plugins.loops import MAX_WAIT_SECONDS, ConnectedLoop, Loop, LoopPlan, backoff
-from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.runtime.plugins.loops import MAX_WAIT_SECONDS, ConnectedLoop, Loop, LoopPlan, backoff
+from django_pgbus.storage.postgres.own_connection import BY_INDEX
 
 STEP_SECONDS: Final = 1.0  # An idle step runs no SQL unless a state is due to be saved.
 

@@ -36,12 +36,12 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
-from django_pgbus.jobs.outcomes import Enqueued, NewJob
-from django_pgbus.postgres import is_conflict
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.retrying import is_outage
-from django_pgbus.postgres.timeouts import set_lock_timeout
-from django_pgbus.postgres.values import texts
+from django_pgbus.storage.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.storage.postgres import is_conflict
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.retrying import is_outage
+from django_pgbus.storage.postgres.timeouts import set_lock_timeout
+from django_pgbus.storage.postgres.values import texts
 from django_pgbus.streams import appending
 from django_pgbus.tasks import create, default_keys, tenant_keys
 

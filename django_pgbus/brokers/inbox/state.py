@@ -20,7 +20,7 @@ from django_pgbus.brokers import sql
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import BrokerStatus
-from django_pgbus.postgres.values import storable
+from django_pgbus.storage.postgres.values import storable
 
 TOTALS: Final = ("accepted", "duplicates", "rejected", "dead_lettered")
 

@@ -27,7 +27,7 @@ from django_pgbus.brokers.transports.base import (
 )
 from django_pgbus.conf import database_alias, is_test_run
 from django_pgbus.exceptions import BrokerUnavailable
-from django_pgbus.isolation import between_tests
+from django_pgbus.runtime.isolation import between_tests
 
 
 class _StoredMessage(NamedTuple):

@@ -32,7 +32,7 @@ from django_pgbus.brokers.transports.nats_connection import (
     describe,
 )
 from django_pgbus.exceptions import BrokerUnavailable
-from django_pgbus.execution.scope import outside_job
+from django_pgbus.runtime.execution.scope import outside_job
 
 T = TypeVar("T")
 

@@ -10,7 +10,7 @@ from django.apps import AppConfig
 from django.db.models.signals import post_migrate, pre_migrate
 
 from django_pgbus.contrib.celery import BACKUPS, FEATURE, alias
-from django_pgbus.queues import requirements
+from django_pgbus.storage.queues import requirements
 
 
 class CeleryConfig(AppConfig):

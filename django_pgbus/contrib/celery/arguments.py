@@ -16,8 +16,8 @@ from typing import Any, Final
 from celery import Celery, Task
 
 from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.releases import call_shapes
-from django_pgbus.releases.needs import Need
+from django_pgbus.storage.releases import call_shapes
+from django_pgbus.storage.releases.needs import Need
 from django_pgbus.utils.signatures import read_signature
 
 _HOOKS: Final = ("__call__", "before_start")

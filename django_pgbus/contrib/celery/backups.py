@@ -31,10 +31,10 @@ from django_pgbus.compat import TASK_MAX_PRIORITY
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import BACKUPS, CALL_ERRBACK, payloads, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.formats.document import Document, context_in
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.signals import report_error
+from django_pgbus.storage.formats.document import Document, context_in
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.tasks import create
 
 MAX_ATTEMPTS: Final = 5  # A low MAX_ATTEMPTS in the settings is meant for native tasks.

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import payloads, sending_sql
-from django_pgbus.postgres.keys import key_problem
+from django_pgbus.storage.postgres.keys import key_problem
 
 MAX_IDS: Final = 20  # of the nested canvases around one job
 MAX_ID_CHARACTERS: Final = 255

@@ -28,11 +28,11 @@ from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
-from django_pgbus.execution import endings, shortages, timeouts
-from django_pgbus.jobs import end
-from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, NewJob, Success
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.retrying import (
+from django_pgbus.runtime.execution import endings, shortages, timeouts
+from django_pgbus.storage.jobs import end
+from django_pgbus.storage.jobs.outcomes import EXPECTED, DeadLettered, NewJob, Success
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.retrying import (
     DISK_FULL,
     MAX_BUSY_SECONDS,
     is_busy,
@@ -41,8 +41,8 @@ from django_pgbus.postgres.retrying import (
     is_temporary,
     sqlstate,
 )
-from django_pgbus.queues.leases import mark_lost
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.queues.leases import mark_lost
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks import create
 
 # Returns the outcome to commit, or None to commit only the report and its messages. The job then stays with this run, and

@@ -26,10 +26,10 @@ from django_pgbus.conf import THREAD, database, get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.sending import MAX_NAME_CHARACTERS, queue_name
-from django_pgbus.execution.threads import calling_job
-from django_pgbus.jobs import operations
-from django_pgbus.postgres.idle_transactions import atomically
-from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
+from django_pgbus.operations.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
+from django_pgbus.runtime.execution.threads import calling_job
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.postgres.idle_transactions import atomically
 from django_pgbus.tasks import tenant_ids
 from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.worker.config import parse_queues

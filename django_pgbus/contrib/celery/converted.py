@@ -18,13 +18,13 @@ from celery.backends.base import DisabledBackend
 from django_pgbus.contrib.celery import payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.execution.runnable import Invocation, RunnableTask
-from django_pgbus.formats import document
-from django_pgbus.formats.payload import decode_result
-from django_pgbus.jobs import constraints, operations
-from django_pgbus.jobs.outcomes import FoundJobRow
-from django_pgbus.queues.message import Delivery
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.runtime.execution.runnable import Invocation, RunnableTask
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.formats.payload import decode_result
+from django_pgbus.storage.jobs import constraints, operations
+from django_pgbus.storage.jobs.outcomes import FoundJobRow
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.lookup import import_task
 from django_pgbus.tasks.results import history

@@ -14,10 +14,10 @@ from django.db import connections, transaction
 from django_pgbus.conf import database, has_postgres
 from django_pgbus.contrib.celery import FEATURE, storing
 from django_pgbus.contrib.celery import sending_sql as sql
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres.tenants import in_tenant_schema
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.jobs.outcomes import NewJob
+from django_pgbus.storage.postgres.tenants import in_tenant_schema
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES
 from django_pgbus.worker.migration_wait import has_current_schema
 
 MAX_ROWS: Final = 100  # the most payloads that are in memory at once

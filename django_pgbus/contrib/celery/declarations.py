@@ -1,4 +1,4 @@
-"""What a release declares about its Celery tasks. See `releases/`."""
+"""What a release declares about its Celery tasks. See `storage/releases/`."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Any, Final
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery.arguments import signature_of
 from django_pgbus.contrib.celery.lookup import celery_app, rate_of
-from django_pgbus.releases import call_shapes
-from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.storage.releases import call_shapes
+from django_pgbus.storage.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.tasks.lookup import is_worker
 
 
@@ -42,5 +42,5 @@ def _terms(task: Any) -> Terms:
 
 
 CELERY_TASKS: Final = Kind(name="Celery task", declared=_declared)
-KINDS: Final = (CELERY_TASKS,)  # `releases/` stores the declarations of these kinds with each release.
+KINDS: Final = (CELERY_TASKS,)  # `storage/releases/` stores the declarations of these kinds with each release.
 TASK_KINDS: Final = (CELERY_TASKS.name,)  # `tasks/rules.py` also looks for a job's task under these kinds.

@@ -17,10 +17,10 @@ from django.utils.translation import gettext
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import FEATURE, canvases, payloads, results, sql
 from django_pgbus.contrib.celery.lookup import configured_app
-from django_pgbus.formats.document import options_in
-from django_pgbus.jobs.constraints import parse_or_empty
-from django_pgbus.reporting.external import External, Result
-from django_pgbus.reporting.masking import code_at
+from django_pgbus.operations.reporting.external import External, Result
+from django_pgbus.operations.reporting.masking import code_at
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs.constraints import parse_or_empty
 from django_pgbus.tasks.masking import MASK
 
 follow = results.follow

@@ -33,7 +33,7 @@ from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.contrib.celery.sources import Sources
 from django_pgbus.contrib.celery.url import url_problem
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.postgres.tenants import in_tenant_schema
+from django_pgbus.storage.postgres.tenants import in_tenant_schema
 
 OTHER_SETTINGS: Final = "(worker|broker)_.*"
 # The settings of Celery's worker and broker, with the hint for each. The first pattern that matches applies.

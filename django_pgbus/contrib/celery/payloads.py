@@ -27,7 +27,7 @@ from kombu import compression, serialization
 from kombu.utils import json as typed_json
 from kombu.utils.encoding import str_to_bytes
 
-from django_pgbus.formats import payload as arguments
+from django_pgbus.storage.formats import payload as arguments
 
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
 # A body may be this many times MAX_PAYLOAD_BYTES and still fit. kombu writes up to six bytes for one that is stored, and

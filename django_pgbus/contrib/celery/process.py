@@ -22,11 +22,11 @@ from billiard.process import current_process
 from celery import _state, concurrency, signals
 from celery.app import trace
 
-from django_pgbus import patches
 from django_pgbus.conf import THREAD, get_settings
 from django_pgbus.contrib.celery import bootsteps, logs, sending
 from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.planning import chosen_pool
+from django_pgbus.runtime import patches
 from django_pgbus.worker import stages
 
 SLEEP_SLICE_SECONDS: Final = 0.1
@@ -168,7 +168,7 @@ def _prepare_for_tasks() -> None:
     signals.worker_process_init.send(worker.hostname)
 
 
-# --- The replacements that `patches.py` lists ---------------------------------------------------------------
+# --- The replacements that `runtime/patches.py` lists ---------------------------------------------------------------
 
 
 def sleep_in_slices(sleep: Callable[..., Any]) -> Callable[..., Any]:

@@ -25,9 +25,9 @@ from kombu.utils import json as typed_json
 from django_pgbus.conf import database
 from django_pgbus.contrib.celery import moving, payloads, sending
 from django_pgbus.contrib.celery import receiving_sql as sql
-from django_pgbus.formats import payload as arguments
-from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob
+from django_pgbus.storage.formats import payload as arguments
+from django_pgbus.storage.jobs.end import end
+from django_pgbus.storage.jobs.outcomes import EndedJob
 from django_pgbus.tasks.lookup import import_task
 
 IDS_PER_PAGE: Final = 1_000

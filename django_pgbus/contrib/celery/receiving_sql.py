@@ -6,7 +6,7 @@ A Celery job is one whose constraints list the feature "celery" in their first e
 """
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
-from django_pgbus.postgres.statement import Statement
+from django_pgbus.storage.postgres.statement import Statement
 
 _IS_CELERY = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]'"""
 # Our own `report_ends` jobs carry no Celery message. A batch's member stays because its batch would never learn of its end.

@@ -6,7 +6,7 @@ import json
 from uuid import uuid4
 
 from django_pgbus.contrib.celery import payloads, storing
-from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
+from django_pgbus.storage.jobs.outcomes import AdmissionResult, NewJob
 from django_pgbus.tasks import create
 
 

@@ -32,10 +32,10 @@ from django.db import connections
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import sql
 from django_pgbus.contrib.celery.lookup import configured_app
-from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import is_lock_timeout
-from django_pgbus.postgres.tenants import serves_tenant
-from django_pgbus.reporting.external import Followed, Reading
+from django_pgbus.operations.reporting.external import Followed, Reading
+from django_pgbus.storage.postgres import is_connection_loss
+from django_pgbus.storage.postgres.retrying import is_lock_timeout
+from django_pgbus.storage.postgres.tenants import serves_tenant
 
 logger: Final = logging.getLogger("django_pgbus")
 

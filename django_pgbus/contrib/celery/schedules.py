@@ -21,11 +21,11 @@ from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.lookup import celery_app, checks_load_tasks
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.formats.document import Document
-from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.schedules import registry, store
 from django_pgbus.schedules.beat import declaring
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.storage.formats.document import Document
+from django_pgbus.storage.jobs.outcomes import NewJob
 from django_pgbus.tasks import create
 from django_pgbus.tasks.lookup import is_worker
 

@@ -4,8 +4,8 @@ The SQL that stores a Celery message, and registers its job under its Celery id 
 `check_at` is when the sweep checks whether the row is still needed. A canvas is a chain, group or chord.
 """
 
-from django_pgbus.postgres.statement import Statement
-from django_pgbus.queues.insert_sql import send_later_with_new_id, send_with_new_id
+from django_pgbus.storage.postgres.statement import Statement
+from django_pgbus.storage.queues.insert_sql import send_later_with_new_id, send_with_new_id
 
 # Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row. The sweep
 # needs no fractions of a second, so those of `check_at` carry `mark`: a random value by which a sender recognizes its own

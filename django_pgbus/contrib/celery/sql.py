@@ -14,10 +14,10 @@ delivery n may start the task. A job is in one of five tables: `pgbus_messages` 
 """
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
-from django_pgbus.postgres.statement import Statement
-from django_pgbus.queues.claim_sql import claim_for_pools
-from django_pgbus.queues.fragments import above_floor, levels_of
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.storage.postgres.statement import Statement
+from django_pgbus.storage.queues.claim_sql import claim_for_pools
+from django_pgbus.storage.queues.fragments import above_floor, levels_of
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES
 
 WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
 # The first element of a job's constraints lists the features that it requires. Our own `report_ends` jobs require Celery

@@ -25,12 +25,12 @@ from django_pgbus.batches import finish
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import canvases, connecting
 from django_pgbus.contrib.celery import sending_sql as sql
-from django_pgbus.jobs import inserting
-from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
-from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.retrying import is_connection_loss, is_login_failure
-from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.storage.jobs import inserting
+from django_pgbus.storage.jobs.outcomes import AdmissionResult, Enqueued, NewJob
+from django_pgbus.storage.jobs.sql import FIND
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.retrying import is_connection_loss, is_login_failure
+from django_pgbus.storage.postgres.timeouts import set_lock_timeout
 from django_pgbus.tasks import create
 
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.

@@ -3,8 +3,8 @@
 from typing import Final
 
 from django_pgbus.contrib.celery import sql
-from django_pgbus.queues.purging import Bookmark, next_batch
-from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.storage.queues.purging import Bookmark, next_batch
+from django_pgbus.storage.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 5_000  # the most rows that one call of `purge()` checks
 

@@ -12,8 +12,8 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.jobs.constraints import Bound, Formats, Texts
-from django_pgbus.queues import requirements
+from django_pgbus.storage.jobs.constraints import Bound, Formats, Texts
+from django_pgbus.storage.queues import requirements
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.rules import Key, Rule
 from django_pgbus.utils.durations import as_seconds

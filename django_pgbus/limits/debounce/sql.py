@@ -1,7 +1,7 @@
 """The SQL statement that stores debounced calls."""
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import NEWEST_KEY, NEWEST_WINS
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import NEWEST_KEY, NEWEST_WINS
 
 # Insert one delayed job for each key. The keys are distinct JSON strings, and the jobs get their ids in that order.
 #

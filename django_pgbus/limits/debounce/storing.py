@@ -6,13 +6,13 @@ import json
 from collections.abc import Sequence
 
 from django_pgbus.compat import InvalidTask
-from django_pgbus.formats.document import with_delay
-from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.limits.debounce import sql
 from django_pgbus.limits.debounce.policy import BoundDebounce, Debounce, as_timedelta
-from django_pgbus.postgres.values import texts
-from django_pgbus.queues import wake
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.formats.document import with_delay
+from django_pgbus.storage.jobs.outcomes import AdmissionResult, Enqueued, NewJob
+from django_pgbus.storage.postgres.values import texts
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.tasks.rules import merging_rule
 
 

@@ -12,12 +12,12 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from django_pgbus.formats import document
-from django_pgbus.jobs.blocked_executions import Awaited
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest.reading import WAITS_FOR, Job
-from django_pgbus.queues import requirements
-from django_pgbus.releases.needs import Need
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.jobs.blocked_executions import Awaited
+from django_pgbus.storage.queues import requirements
+from django_pgbus.storage.releases.needs import Need
 
 
 @dataclass(slots=True)

@@ -15,12 +15,12 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from django_pgbus.formats import document
-from django_pgbus.jobs import constraints
 from django_pgbus.limits.newest import sql
 from django_pgbus.limits.newest.reading import WAITS_FOR, Job, Key, Page
-from django_pgbus.postgres.values import texts
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.postgres.values import texts
+from django_pgbus.storage.queues.message import Delivery
 
 MAX_ENDED_JOBS: Final = 1000  # how far a claim looks into the archive, both before and after its own time
 

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from django_pgbus.jobs import constraints
 from django_pgbus.limits.newest import reading, sql
 from django_pgbus.limits.newest.choosing import Chooser
 from django_pgbus.limits.newest.reading import Key, Page
 from django_pgbus.limits.newest.replacing import replace_older
-from django_pgbus.postgres.idle_transactions import atomically
+from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.postgres.idle_transactions import atomically
 
 MAX_ROWS_PER_SWEEP: Final = 10_000  # the delayed jobs that one sweep reads
 MAX_SWEEP_SECONDS: Final = 1.0

@@ -8,14 +8,14 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.formats import document
-from django_pgbus.formats.document import JobOptions
-from django_pgbus.jobs import blocked_executions, constraints
-from django_pgbus.jobs.blocked_executions import Awaited
-from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest import sql
-from django_pgbus.postgres.values import in_pages, numbers, texts
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.formats.document import JobOptions
+from django_pgbus.storage.jobs import blocked_executions, constraints
+from django_pgbus.storage.jobs.blocked_executions import Awaited
+from django_pgbus.storage.jobs.constraints import Constraints
+from django_pgbus.storage.postgres.values import in_pages, numbers, texts
 from django_pgbus.uniqueness.policy import BoundKey, keeping_last, while_executing
 
 MAX_ROWS: Final = 2000  # the most jobs that are read, and so replaced, at a time

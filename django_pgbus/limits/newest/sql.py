@@ -7,9 +7,9 @@ A job's `place` is the name of its table without "pgbus_". Its `version` changes
 `OFFSET 0`, `(condition) IS TRUE` and `(SELECT parameter)` change no result. They only steer the planner to the right index.
 """
 
-from django_pgbus.formats.document import PLAIN_PREFIX
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, NEWEST_KEY, NEWEST_WINS, job
+from django_pgbus.storage.formats.document import PLAIN_PREFIX
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.fragments import JOB, NEWEST_KEY, NEWEST_WINS, job
 
 PLACES = ("messages", "delayed", "blocked_executions")
 

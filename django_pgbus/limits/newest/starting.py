@@ -17,12 +17,6 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs import blocked_executions, constraints
-from django_pgbus.jobs.blocked_executions import ParkRequest
-from django_pgbus.jobs.claim import lock_leased
-from django_pgbus.jobs.constraints import Bound
-from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
 from django_pgbus.limits import parking
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest import expiring, reading, sql
@@ -30,10 +24,16 @@ from django_pgbus.limits.newest.choosing import Chooser, ahead_of
 from django_pgbus.limits.newest.reading import WAITS_FOR, Job, Key, Page, key_while_running
 from django_pgbus.limits.newest.replacing import Replaced, replace_older
 from django_pgbus.limits.rate.policy import BoundRate
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.idle_transactions import atomically
-from django_pgbus.postgres.timeouts import all_or_each
-from django_pgbus.queues.message import Delivery
+from django_pgbus.storage.jobs import blocked_executions, constraints
+from django_pgbus.storage.jobs.blocked_executions import ParkRequest
+from django_pgbus.storage.jobs.claim import lock_leased
+from django_pgbus.storage.jobs.constraints import Bound
+from django_pgbus.storage.jobs.end import end
+from django_pgbus.storage.jobs.outcomes import PickedUp, ReadyRow
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.idle_transactions import atomically
+from django_pgbus.storage.postgres.timeouts import all_or_each
+from django_pgbus.storage.queues.message import Delivery
 
 # Merging occupies the consumer thread, which claims for all queues. So it pauses after this long, and the jobs with more to
 # merge count as contested: the worker keeps their claims, and soon tries again.

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from django_pgbus.jobs import blocked_executions
 from django_pgbus.limits.newest import reading
 from django_pgbus.limits.newest.choosing import ahead_of
 from django_pgbus.limits.newest.reading import WAITS_FOR
+from django_pgbus.storage.jobs import blocked_executions
 
 
 class WaitForWorkflow(NamedTuple):

@@ -16,7 +16,7 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from django_pgbus.limits.rate.pacing import Head
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.storage.queues.message import Delivery, Level
 
 KEYS_PER_PAGE: Final = 500  # the most keys whose heads one statement reads
 SPARE_HEAP_ENTRIES: Final = 500  # so many outdated entries are always tolerated, so that small heaps are not rebuilt

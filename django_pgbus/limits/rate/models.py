@@ -6,7 +6,7 @@ from django.db import models
 from django.db.models import Q
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.queues.models import ClockTimestamp
+from django_pgbus.storage.queues.models import ClockTimestamp
 
 
 class RateLimit(models.Model):

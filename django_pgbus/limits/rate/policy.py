@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple, Self
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.jobs.constraints import Bound, Formats, Texts, parse_or_empty
+from django_pgbus.storage.jobs.constraints import Bound, Formats, Texts, parse_or_empty
 from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
 from django_pgbus.utils.durations import as_seconds
 

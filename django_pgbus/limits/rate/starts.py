@@ -24,8 +24,8 @@ from typing import Final, NamedTuple, Protocol
 from django_pgbus.limits.rate import pacing, tokens
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.limits.rate.tokens import Token
-from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
+from django_pgbus.storage.queues.message import Delivery
 
 TIMER_IDLE_SECONDS: Final = 1.0  # the timer thread ends after this long without a job
 CAPACITY_REPORT_SECONDS: Final = 0.05  # how often the timer tells the consumer that there may be room for more jobs

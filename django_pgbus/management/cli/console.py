@@ -20,7 +20,7 @@ from django.core.management.base import CommandError, OutputWrapper
 
 from django_pgbus.management.cli import layout
 from django_pgbus.management.cli.base import Document, UsageError
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.utils.reprs import escaped as escaped
 from django_pgbus.utils.timezones import aware
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.actions import enqueue, workflows
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.options import parse_integer, read_text
+from django_pgbus.operations.actions import enqueue, workflows
 
 MAX_PRIORITY: Final = 100
 

@@ -29,13 +29,13 @@ from django_pgbus.management.cli.options import (
     read_states,
     read_text,
 )
-from django_pgbus.reporting import breakers
-from django_pgbus.reporting.breakers import OpenBreaker
-from django_pgbus.reporting.dead_entries import EntryGroup, entry_groups
-from django_pgbus.reporting.errors import ErrorGroup, ErrorGroups, error_groups
-from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.formatting import timestamp
-from django_pgbus.reporting.health import count_with_noun
+from django_pgbus.operations.reporting import breakers
+from django_pgbus.operations.reporting.breakers import OpenBreaker
+from django_pgbus.operations.reporting.dead_entries import EntryGroup, entry_groups
+from django_pgbus.operations.reporting.errors import ErrorGroup, ErrorGroups, error_groups
+from django_pgbus.operations.reporting.filters import JobFilter
+from django_pgbus.operations.reporting.formatting import timestamp
+from django_pgbus.operations.reporting.health import count_with_noun
 
 STATES: Final = ("dead", "delayed")
 DEFAULT_LIMIT: Final = 20

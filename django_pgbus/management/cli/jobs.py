@@ -15,8 +15,6 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from django_pgbus.jobs import stats
-from django_pgbus.jobs.stats import JobRow, ListedJob
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.layout import align_right, error_line, may_shorten, relative
@@ -32,13 +30,15 @@ from django_pgbus.management.cli.options import (
     read_limit,
     read_text,
 )
-from django_pgbus.postgres.values import in_pages
-from django_pgbus.reporting import export, job_status, search
-from django_pgbus.reporting.formatting import timestamp
-from django_pgbus.reporting.health import count_with_noun
-from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import exception_class
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting import export, job_status, search
+from django_pgbus.operations.reporting.formatting import timestamp
+from django_pgbus.operations.reporting.health import count_with_noun
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.reporting.masking import exception_class
+from django_pgbus.operations.reporting.search import JobFilter
+from django_pgbus.storage.jobs import stats
+from django_pgbus.storage.jobs.stats import JobRow, ListedJob
+from django_pgbus.storage.postgres.values import in_pages
 from django_pgbus.tasks.lookup import autodiscover
 
 DEFAULT_LIMIT: Final = 20

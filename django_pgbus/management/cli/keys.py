@@ -12,16 +12,16 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.actions import keys as actions
-from django_pgbus.actions.base import Action, Confirmation
 from django_pgbus.limits.rate.policy import MAX_TO
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, explanation, run_action
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.options import add_confirmation, parse_integer, read_text
-from django_pgbus.postgres.keys import MAX_KEY_BYTES, stored
-from django_pgbus.reporting import inputs
-from django_pgbus.reporting import keys as key_names
-from django_pgbus.reporting.keys import Search
+from django_pgbus.operations.actions import keys as actions
+from django_pgbus.operations.actions.base import Action, Confirmation
+from django_pgbus.operations.reporting import inputs
+from django_pgbus.operations.reporting import keys as key_names
+from django_pgbus.operations.reporting.keys import Search
+from django_pgbus.storage.postgres.keys import MAX_KEY_BYTES, stored
 from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.secret_keys import ListedKey

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.reporting.health import age
+from django_pgbus.operations.reporting.health import age
 from django_pgbus.utils.reprs import escaped as escaped
 from django_pgbus.utils.timezones import aware
 

@@ -14,12 +14,12 @@ from contextlib import suppress
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
-from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting import dead_entries, errors, external, inputs
-from django_pgbus.reporting.formatting import timestamp
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting import dead_entries, errors, external, inputs
+from django_pgbus.operations.reporting.formatting import timestamp
+from django_pgbus.operations.reporting.search import JobFilter
+from django_pgbus.storage.jobs.stats import MAX_JOB_ID, STATES
 from django_pgbus.utils.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
 

@@ -7,15 +7,15 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.jobs import stats as job_stats
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.layout import align_right, duration, may_shorten
 from django_pgbus.management.cli.options import add_limit, read_limit, read_text
-from django_pgbus.reporting.formatting import timestamp
-from django_pgbus.reporting.inputs import suggestion
+from django_pgbus.operations.reporting.formatting import timestamp
+from django_pgbus.operations.reporting.inputs import suggestion
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats
+from django_pgbus.storage.jobs import stats as job_stats
 
 DEFAULT_LIMIT: Final = 100
 MAX_SCHEDULES_READ: Final = 10_000

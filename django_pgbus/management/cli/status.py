@@ -22,14 +22,14 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand, Usag
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.layout import align_right, duration
 from django_pgbus.management.cli.options import parse_integer, read_parsed
-from django_pgbus.postgres.retrying import CONNECTION_ERRORS
-from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.formatting import timestamp
-from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.notes import concurrency_notes, long_job_notes, workflow_wait_notes
-from django_pgbus.reporting.queues import QueueView, queue_views
-from django_pgbus.reporting.streams import is_followed, status_of
+from django_pgbus.operations.reporting.formatting import timestamp
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.operations.reporting.notes import concurrency_notes, long_job_notes, workflow_wait_notes
+from django_pgbus.operations.reporting.queues import QueueView, queue_views
+from django_pgbus.operations.reporting.streams import is_followed, status_of
+from django_pgbus.storage.postgres.retrying import CONNECTION_ERRORS
+from django_pgbus.storage.queues import stats as queue_stats
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.utils.durations import parse_duration

@@ -9,7 +9,7 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.layout import align_right, duration, may_shorten
 from django_pgbus.management.cli.options import add_limit, read_limit
-from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
+from django_pgbus.operations.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 

@@ -8,9 +8,9 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 import django_pgbus
-from django_pgbus.doctor.checklist import examine
-from django_pgbus.doctor.streams import CannotRepair, repair_cursor
-from django_pgbus.plugins.findings import Finding, Grade, as_document, worst
+from django_pgbus.operations.doctor.checklist import examine
+from django_pgbus.operations.doctor.streams import CannotRepair, repair_cursor
+from django_pgbus.runtime.plugins.findings import Finding, Grade, as_document, worst
 from django_pgbus.worker.django_setup import use_database
 
 

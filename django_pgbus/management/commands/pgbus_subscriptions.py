@@ -8,10 +8,10 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from django_pgbus.actions.subscriptions import missing_code_warning
 from django_pgbus.conf import database
 from django_pgbus.events import subscriptions
-from django_pgbus.releases import own
+from django_pgbus.operations.actions.subscriptions import missing_code_warning
+from django_pgbus.storage.releases import own
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.worker.django_setup import use_database

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final, TypeVar
 from pydantic import AfterValidator, Field
 
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.postgres.keys import key_problem
+from django_pgbus.storage.postgres.keys import key_problem
 from django_pgbus.tasks.results import parsed_id
 
 T = TypeVar("T")

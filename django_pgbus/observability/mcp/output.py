@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from django_pgbus.reporting.health import age as age
-from django_pgbus.reporting.health import count_with_noun as count_with_noun
+from django_pgbus.operations.reporting.health import age as age
+from django_pgbus.operations.reporting.health import count_with_noun as count_with_noun
 from django_pgbus.utils.timezones import aware
 
 MAX_TEXT_CHARACTERS: Final = 4_000

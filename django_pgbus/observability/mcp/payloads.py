@@ -1,7 +1,7 @@
 """
 Redact the payloads, results and tracebacks in MCP responses, unless the caller asks for them and the server allows it.
 
-What is included was masked by `reporting/masking.py`. Payloads are returned as JSON strings, truncated if long.
+What is included was masked by `operations/reporting/masking.py`. Payloads are returned as JSON strings, truncated if long.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.mcp import output
-from django_pgbus.reporting import masking
-from django_pgbus.reporting.formatting import as_json
-from django_pgbus.reporting.masking import Contents
+from django_pgbus.operations.reporting import masking
+from django_pgbus.operations.reporting.formatting import as_json
+from django_pgbus.operations.reporting.masking import Contents
 from django_pgbus.tasks.masking import MASK as MASK
 
 REDACTED: Final = "[redacted]"

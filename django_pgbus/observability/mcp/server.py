@@ -32,9 +32,9 @@ from django_pgbus.observability.mcp.output import Refused
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.observability.sql import READ_ONLY_SESSION
-from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.postgres.retrying import is_connection_loss, sqlstate
-from django_pgbus.postgres.timeouts import CANCELED
+from django_pgbus.storage.postgres.own_connection import close, own_connection
+from django_pgbus.storage.postgres.retrying import is_connection_loss, sqlstate
+from django_pgbus.storage.postgres.timeouts import CANCELED
 
 logger = logging.getLogger("django_pgbus")
 

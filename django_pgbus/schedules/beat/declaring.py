@@ -7,12 +7,12 @@ import json
 from typing import Any
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.formats import payload
 from django_pgbus.schedules.beat.entries import UntranslatableError, schedule_name
 from django_pgbus.schedules.beat.sources import rounded, timing_of
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name
 from django_pgbus.schedules.missed import ON_TIME
 from django_pgbus.schedules.registry import Declaration, registry
+from django_pgbus.storage.formats import payload
 
 
 def declare(entry: Any, timezone: Any, deadline: float | None, backend: str) -> Definition:

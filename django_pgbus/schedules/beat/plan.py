@@ -19,13 +19,13 @@ from django.db import transaction
 from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
-from django_pgbus.formats import payload
-from django_pgbus.postgres.idle_transactions import idle_timeout
 from django_pgbus.schedules import registry, stats, store
 from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, schedule_name
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import checked_backend
 from django_pgbus.schedules.operations import pause_schedule, schedule
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import shown_call
 from django_pgbus.utils.signatures import read_signature

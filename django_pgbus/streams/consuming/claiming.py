@@ -20,8 +20,8 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.plugins.loops import LoopPlan
-from django_pgbus.postgres.idle_transactions import idle_timeout
+from django_pgbus.runtime.plugins.loops import LoopPlan
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.streams.consuming import handling, keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from django_pgbus.postgres import is_conflict
+from django_pgbus.storage.postgres import is_conflict
 from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import Consumer
 

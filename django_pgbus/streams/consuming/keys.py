@@ -19,9 +19,9 @@ from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import idle_transactions
-from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.retrying import is_lock_timeout
+from django_pgbus.storage.postgres import idle_transactions
+from django_pgbus.storage.postgres.cleanup import savepoint_per_query
+from django_pgbus.storage.postgres.retrying import is_lock_timeout
 from django_pgbus.streams import key_sql
 from django_pgbus.streams.consumers import SHARED_KEY, Consumer, key_of_entry
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of

@@ -23,14 +23,14 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.formats import payload
-from django_pgbus.postgres import idle_transactions
-from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.idle_transactions import idle_timeout
-from django_pgbus.postgres.retrying import is_lock_timeout
-from django_pgbus.postgres.values import texts
-from django_pgbus.queues import wake
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.formats import payload
+from django_pgbus.storage.postgres import idle_transactions
+from django_pgbus.storage.postgres.cleanup import savepoint_per_query
+from django_pgbus.storage.postgres.idle_transactions import idle_timeout
+from django_pgbus.storage.postgres.retrying import is_lock_timeout
+from django_pgbus.storage.postgres.values import texts
+from django_pgbus.storage.queues import wake
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.streams import retry_entries, routing_sql
 from django_pgbus.streams.consumers import Consumer, route_queue
 from django_pgbus.streams.consuming import leases

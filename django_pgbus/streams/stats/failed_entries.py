@@ -12,7 +12,7 @@ from datetime import datetime
 from enum import IntEnum
 from typing import NamedTuple
 
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.stats.bounds import MAX_LISTED, MAX_SCANNED_PER_GROUP
 

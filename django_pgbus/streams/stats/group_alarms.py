@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import declarations, stats_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.logs_sql import log_table

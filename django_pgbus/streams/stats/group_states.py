@@ -17,7 +17,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.logs_sql import log_table

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.stats.bounds import MAX_PARTITIONS
 from django_pgbus.streams.stats.group_states import GroupState

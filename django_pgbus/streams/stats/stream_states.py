@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stalls import find_stalls

@@ -11,9 +11,9 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from django_pgbus.queues import operation_sql
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Delivery, identity_of
+from django_pgbus.storage.queues import operation_sql
+from django_pgbus.storage.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.message import Delivery, identity_of
 
 # The interval between polls for cancel requests. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6

@@ -3,7 +3,7 @@ Decide how often a worker claims after a notification.
 
 A notification names a level: a queue and a priority. After a calm one, the producer will announce its next job too, so one
 claim is enough (`NotifiedJobs`). After a busy one, the producer skips its next notifications, so the worker keeps claiming
-for a short window (`FastPoll`). `queues/wake.py` has the producer's side.
+for a short window (`FastPoll`). `storage/queues/wake.py` has the producer's side.
 
 Only the consumer's thread uses these classes. All times are monotonic.
 """
@@ -14,8 +14,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.queues.wake import COALESCE_SECONDS
+from django_pgbus.storage.queues.message import Delivery, Level
+from django_pgbus.storage.queues.wake import COALESCE_SECONDS
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # How long the worker keeps claiming after a busy notification: a little longer than the producer stays silent.

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 

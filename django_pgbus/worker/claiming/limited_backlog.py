@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from django_pgbus.plugins import stepping_back
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.plugins import stepping_back
+from django_pgbus.storage.queues.message import Delivery
 
 MICROSECONDS_PER_SECOND: Final = 1_000_000
 

@@ -18,7 +18,7 @@ from django_pgbus.limits.rate.pacing import Head
 from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.limits.rate.tokens import clock
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.worker.pools.queue_group import BUFFER_SECONDS, QueueGroup
 
 CAPACITY_CHECK_INTERVAL_SECONDS: Final = 0.01

@@ -18,6 +18,6 @@ Other folders have threads too:
 - `streams/consuming/loop.py` claims stream entries for consumer groups.
 - `brokers/inbox/loop.py` stores the messages of inboxes. One more thread per inbox fetches and acknowledges them.
 - `limits/rate/starts.py` passes rate-limited jobs to a thread when their tokens are due.
-- `execution/sampling.py` reads the stacks of long jobs for the heartbeat.
-- `postgres/idle_transactions.py` keeps the server from ending a transaction in which slow code runs.
+- `runtime/execution/sampling.py` reads the stacks of long jobs for the heartbeat.
+- `storage/postgres/idle_transactions.py` keeps the server from ending a transaction in which slow code runs.
 """

@@ -11,9 +11,9 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.plugins.loops import Loop
-from django_pgbus.postgres import idle_transactions
+from django_pgbus.runtime.execution.timeouts import TimeoutWatch
+from django_pgbus.runtime.plugins.loops import Loop
+from django_pgbus.storage.postgres import idle_transactions
 
 # If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
 # process was suspended.

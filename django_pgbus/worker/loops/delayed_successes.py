@@ -13,12 +13,12 @@ import time
 from dataclasses import field
 from typing import Final
 
-from django_pgbus.execution import shortages
-from django_pgbus.jobs.outcomes import Success
-from django_pgbus.plugins.loops import FIRST_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS, backoff
-from django_pgbus.queues.leases import is_overdue
-from django_pgbus.queues.message import Delivery
-from django_pgbus.queues.run_state import LOCAL, RunState
+from django_pgbus.runtime.execution import shortages
+from django_pgbus.runtime.plugins.loops import FIRST_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS, backoff
+from django_pgbus.storage.jobs.outcomes import Success
+from django_pgbus.storage.queues.leases import is_overdue
+from django_pgbus.storage.queues.message import Delivery
+from django_pgbus.storage.queues.run_state import LOCAL, RunState
 
 # A failing write occupies the completer until it times out. If other successes get through, its retry yields to them: it
 # pauses this many times as long as the last write took, which leaves them nine tenths of the completer's time.

@@ -16,11 +16,11 @@ from typing import Final
 from django.db import DatabaseError
 
 from django_pgbus import signals
-from django_pgbus.plugins.loops import ConnectedLoop
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.own_connection import BY_INDEX
-from django_pgbus.queues.purging import Bookmark
-from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.runtime.plugins.loops import ConnectedLoop
+from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.own_connection import BY_INDEX
+from django_pgbus.storage.queues.purging import Bookmark
+from django_pgbus.storage.queues.sweeps import Sweep
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.sweeps import SWEEPS
 

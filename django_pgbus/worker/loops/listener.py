@@ -16,8 +16,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.plugins.loops import Loop
-from django_pgbus.postgres.listen import Listener as Session
+from django_pgbus.runtime.plugins.loops import Loop
+from django_pgbus.storage.postgres.listen import Listener as Session
 
 SELF_TEST_INTERVAL_SECONDS: Final = 60.0
 MAX_NOTIFICATION_WAIT_SECONDS: Final = 3600.0

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus import features
-from django_pgbus.queues import sweeps
-from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.releases import sweeps as release_sweeps
+from django_pgbus.storage.queues import sweeps
+from django_pgbus.storage.queues.sweeps import Sweep
+from django_pgbus.storage.releases import sweeps as release_sweeps
 from django_pgbus.worker import sequences, sql
 
 

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import contextlib
 
-from django_pgbus.execution.runnable import load
-from django_pgbus.queues.claimer import Pool
-from django_pgbus.queues.message import Delivery
+from django_pgbus.runtime.execution.runnable import load
+from django_pgbus.storage.queues.claimer import Pool
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.worker.pools.child_group import ChildGroup
 
 

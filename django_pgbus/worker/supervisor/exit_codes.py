@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterator
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import is_login_failure
+from django_pgbus.storage.postgres import is_connection_loss
+from django_pgbus.storage.postgres.retrying import is_login_failure
 from django_pgbus.worker.reports import Reports
 from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor.reported_state import ReportedState

@@ -22,8 +22,8 @@ from multiprocessing.connection import wait
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.plugins.loops import backoff
-from django_pgbus.postgres import idle_transactions
+from django_pgbus.runtime.plugins.loops import backoff
+from django_pgbus.storage.postgres import idle_transactions
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import (

@@ -31,8 +31,8 @@ from typing import TYPE_CHECKING, Final
 
 from django.utils.module_loading import import_string
 
-from django_pgbus.isolation import debugging
-from django_pgbus.queues import leases
+from django_pgbus.runtime.isolation import debugging
+from django_pgbus.storage.queues import leases
 from django_pgbus.worker import django_setup, inheritance
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines

@@ -20,7 +20,7 @@ from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.guards import outcome_of, run_without_blocking, skipping_promotion_check, without_promotion_check
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter

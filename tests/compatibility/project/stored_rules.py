@@ -22,7 +22,7 @@ def write(job):
     """
     from django_pgbus import features
     from django_pgbus.compat import InvalidTask
-    from django_pgbus.jobs.constraints import Constraints, FailureTask
+    from django_pgbus.storage.jobs.constraints import Constraints, FailureTask
     from django_pgbus.tasks.declarations import _terms
 
     declared, others = job
@@ -46,8 +46,8 @@ def write(job):
 
 def read(text):
     """Return how a worker takes a job with this text: it leaves the job alone, fails it, or would write it back so."""
-    from django_pgbus.jobs import constraints
-    from django_pgbus.queues import requirements
+    from django_pgbus.storage.jobs import constraints
+    from django_pgbus.storage.queues import requirements
 
     document = json.loads(text)
     if isinstance(document, list) and not requirements.supported().issuperset(document[0]):

@@ -9,9 +9,9 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import limits_concurrency, task
-from django_pgbus.jobs import constraints, operations
 from django_pgbus.limits import admission_single, first_slot
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import constraints, operations
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from tests.support.constrained import enqueue, parked, run, slots
 from tests.support.guards import skipping_promotion_check
 from tests.support.mutations import fails_if, without_in_function

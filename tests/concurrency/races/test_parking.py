@@ -15,12 +15,12 @@ from django.db import OperationalError, transaction
 
 from django_pgbus import limits_concurrency, task
 from django_pgbus.concurrency import operations as slot_operations
-from django_pgbus.jobs import end as job_end
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import admission, admission_sql, promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
+from django_pgbus.storage.jobs import end as job_end
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.support import constrained

@@ -13,10 +13,10 @@ import pytest
 
 from django_pgbus import concurrency
 from django_pgbus.concurrency import semaphore_slots as slots_module
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Delayed, Slot
-from django_pgbus.queues import leases
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues import leases
 from tests.support.constrained import claim_and_pick_up, enqueue, one, parked, slots
 from tests.support.guards import (
     outcome_of,
@@ -134,7 +134,7 @@ def test_an_acquisition_waits_for_a_release_that_leaves_its_slot():
 @fails_if(without("LOCK_LEASED", (SAME_HELD, "true"), ("message.leased_until IS NOT NULL", "true")))
 def test_an_acquisition_that_waited_for_its_eviction_is_superseded(monkeypatch):
     """The sterner text: the claimed job goes back into the line under a raised number, and its pick-up comes too late."""
-    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "20s")
+    monkeypatch.setattr("django_pgbus.storage.postgres.timeouts.BATCH_LOCK_TIMEOUT", "20s")
     id = enqueue(one, "a")
     delivery = claim_one()
     with sessions(2) as (person, worker):

@@ -6,8 +6,8 @@ import pytest
 
 from django_pgbus import Limit, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.compat import InvalidTask
-from django_pgbus.jobs import recover
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from tests.support.constrained import claim_and_pick_up, enqueue, keys, parked, slots

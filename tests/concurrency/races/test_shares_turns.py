@@ -11,12 +11,12 @@ from django.db import transaction
 from django_pgbus import enqueue_many, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.concurrency import operations, semaphore_slots
 from django_pgbus.concurrency.policy import MAX_LIMIT, BoundLimit
-from django_pgbus.jobs import constraints
-from django_pgbus.jobs.operations import find
 from django_pgbus.limits import promoting
-from django_pgbus.queues import queue
-from django_pgbus.queues.fragments import SHARE
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.jobs.operations import find
+from django_pgbus.storage.queues import queue
+from django_pgbus.storage.queues.fragments import SHARE
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from tests.support.constrained import claim_and_pick_up, enqueue, one, parked, slots
 from tests.support.guards import run_without_blocking, skipping_promotion_check
 from tests.support.handover import hand_over

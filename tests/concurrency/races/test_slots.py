@@ -11,11 +11,11 @@ import pytest
 from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.concurrency import semaphore_slots as slots_module
 from django_pgbus.concurrency import semaphore_slots as sweeps
-from django_pgbus.jobs import operations
 from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.queues import leases
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues import leases
 from tests.support.constrained import (
     alone_and_one,
     claim_and_pick_up,

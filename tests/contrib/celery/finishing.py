@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from celery.backends.redis import RedisBackend
 
-from django_pgbus.jobs import recover
-from django_pgbus.queues.message import current_job
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.queues.message import current_job
 from tests.contrib.celery import finish_tasks as own
 from tests.contrib.celery import run_tasks as tasks
 from tests.contrib.celery.app import app

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.jobs import operations
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import run_tasks as tasks
 from tests.processes.support.harness import until, value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.queues import start_marks
+from django_pgbus.storage.queues import start_marks
 from tests.contrib.celery import run_tasks as tasks
 from tests.contrib.celery.tasks import add
 

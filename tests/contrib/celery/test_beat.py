@@ -20,18 +20,18 @@ from django.db import connection, transaction
 from django_pgbus import current_slot, pause_schedule, recurring, run_schedule, task
 from django_pgbus.contrib.celery import payloads, schedules
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.formats.document import slot_in
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import doctor
 from django_pgbus.schedules.registry import registry
+from django_pgbus.storage.formats.document import slot_in
 from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.contrib.celery import tasks
 from tests.contrib.celery.beat_schedule import NOON
 from tests.contrib.celery.beat_schedule import entries as entries
 from tests.processes.support import harness
 from tests.processes.support.harness import execute, until
-from tests.releases.deployed import deployed as deployed
 from tests.settings import CELERY_APPS, WORKER_APPS
+from tests.storage.releases.deployed import deployed as deployed
 
 pytestmark = pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning")  # Celery 5.3 calls it.
 

@@ -11,9 +11,9 @@ from django_celery_results.models import TaskResult
 
 from django_pgbus.contrib.celery import results
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
-from django_pgbus.queues.models import Archived, DeadLetter
-from django_pgbus.reporting import external, search
-from django_pgbus.reporting.job import read_job
+from django_pgbus.operations.reporting import external, search
+from django_pgbus.operations.reporting.job import read_job
+from django_pgbus.storage.queues.models import Archived, DeadLetter
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.contrib.celery.commands import pgbus
 from tests.contrib.celery.tasks import add, echo

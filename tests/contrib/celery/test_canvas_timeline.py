@@ -4,7 +4,7 @@ import pytest
 from celery import chord
 from django.urls import reverse
 
-from django_pgbus.queues.models import Archived, DeadLetter
+from django_pgbus.storage.queues.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery.tasks import add, echo
 

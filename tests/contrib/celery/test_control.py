@@ -18,8 +18,8 @@ from django.utils import timezone
 from kombu import Exchange, Queue
 
 from django_pgbus.contrib.celery import control
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import control_tasks, tasks
 from tests.contrib.celery.app import app

@@ -11,10 +11,10 @@ from django.db import transaction
 from django_pgbus import Batch, GiveUp, current_job, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, Delayed, Message, Semaphore
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import redriving
 from tests.contrib.celery import run_tasks as tasks
 from tests.contrib.celery.app import app

@@ -10,9 +10,9 @@ from django.urls import reverse
 
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
 from django_pgbus.observability.mcp.tools.why import pgbus_why
-from django_pgbus.queues.models import DeadLetter, Delayed, Message
-from django_pgbus.reporting import search
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting import search
+from django_pgbus.operations.reporting.search import JobFilter
+from django_pgbus.storage.queues.models import DeadLetter, Delayed, Message
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.contrib.celery import tasks
 from tests.contrib.celery.commands import pgbus

@@ -7,8 +7,8 @@ from celery import chord
 from django.core.management import call_command
 
 from django_pgbus import Batch
-from django_pgbus.jobs import operations
-from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues.sweeps import purge_archive
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import run_tasks as tasks

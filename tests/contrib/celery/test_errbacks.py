@@ -13,12 +13,12 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 from django.utils import translation
 
-from django_pgbus.actions.jobs import UNREPEATABLE
 from django_pgbus.contrib.celery import BACKUPS, CALL_ERRBACK, running
 from django_pgbus.exceptions import GiveUp
-from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.middleware import LanguageMiddleware
-from django_pgbus.queues.message import current_job
+from django_pgbus.operations.actions.jobs import UNREPEATABLE
+from django_pgbus.runtime.execution.timeouts import Aborted
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker import stages

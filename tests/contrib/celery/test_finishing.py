@@ -19,9 +19,9 @@ from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus.contrib.celery import hooks
 from django_pgbus.exceptions import InvalidPayload, WorkerLost
-from django_pgbus.execution import timeouts
-from django_pgbus.jobs import end
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import timeouts
+from django_pgbus.storage.jobs import end
+from django_pgbus.storage.queues.message import current_job
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.draining import Drain
@@ -47,7 +47,7 @@ pytestmark = pytest.mark.django_db
 
 
 def interrupt_once(monkeypatch, name, how, *, afterwards=False):
-    """Call `how` before or after the next call of a function in `jobs.end`."""
+    """Call `how` before or after the next call of a function in `storage.jobs.end`."""
     function = getattr(end, name)
 
     def interrupted(*args):

@@ -10,7 +10,7 @@ from celery import Celery, chord, group
 
 from django_pgbus import live
 from django_pgbus.contrib.celery import results
-from django_pgbus.reporting import external
+from django_pgbus.operations.reporting import external
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import live_tasks, run_tasks
 from tests.contrib.celery.live_tasks import delegates, ends_as, export

@@ -18,8 +18,8 @@ from kombu import Connection, Consumer, Exchange, Queue
 from django_pgbus import Batch
 from django_pgbus.contrib.celery import REPORT_ENDS
 from django_pgbus.contrib.celery.models import CeleryId
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import control_tasks, converted
 from tests.contrib.celery.app import app

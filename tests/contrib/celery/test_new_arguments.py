@@ -7,10 +7,10 @@ from celery import Task, signals
 from celery.app import trace
 
 from django_pgbus.contrib.celery import arguments, declarations, ending
-from django_pgbus.execution import runnable
-from django_pgbus.jobs import missing_code
 from django_pgbus.models import BlockedExecution, Release
-from django_pgbus.releases import call_shapes
+from django_pgbus.runtime.execution import runnable
+from django_pgbus.storage.jobs import missing_code
+from django_pgbus.storage.releases import call_shapes
 from django_pgbus.tasks.declarations import SIGNATURES
 from tests.contrib.celery.app import app
 from tests.support import stored

@@ -9,9 +9,9 @@ from django_pgbus import set_rate_limit, task
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.declarations import CELERY_TASKS
 from django_pgbus.contrib.celery.lookup import rate_of
-from django_pgbus.jobs import constraints
 from django_pgbus.limits.rate.policy import BoundRate, Rate
 from django_pgbus.models import Archived, BlockedExecution, Message
+from django_pgbus.storage.jobs import constraints
 from django_pgbus.tasks import lookup
 from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.contrib.celery import control_tasks, tasks

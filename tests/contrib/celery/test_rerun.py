@@ -8,9 +8,9 @@ import pytest
 from celery import group
 
 from django_pgbus.contrib.celery import payloads
-from django_pgbus.formats.document import rerun_in
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, DeadLetter, Message
+from django_pgbus.storage.formats.document import rerun_in
+from django_pgbus.storage.jobs import operations
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import tasks
 from tests.contrib.celery.send_tasks import log_in

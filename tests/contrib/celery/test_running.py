@@ -15,10 +15,10 @@ from kombu.exceptions import ContentDisallowed
 
 from django_pgbus import cancel, current_job
 from django_pgbus.contrib.celery import logs
-from django_pgbus.formats.document import options_in
-from django_pgbus.jobs import constraints, operations
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Message
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs import constraints, operations
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.contrib.celery import run_tasks as tasks

@@ -26,7 +26,7 @@ from kombu import Exchange, Queue
 from django_pgbus import Batch, ensures_uniqueness, task
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.contrib.celery.url import url_problem
-from django_pgbus.queues.models import Delayed, Message
+from django_pgbus.storage.queues.models import Delayed, Message
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.contrib.celery.send_tasks import alert, record, seen
 from tests.processes.support.harness import ROOT

@@ -28,9 +28,9 @@ from django_pgbus.compat import BaseTaskBackend
 from django_pgbus.contrib.celery import payloads, sweeps
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.exceptions import InvalidPayload, InvalidQueue
-from django_pgbus.formats import document
-from django_pgbus.queues.models import Archived, Delayed, Message
 from django_pgbus.routers import PgbusRouter
+from django_pgbus.storage.formats import document
+from django_pgbus.storage.queues.models import Archived, Delayed, Message
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
 from tests.contrib.celery import tasks

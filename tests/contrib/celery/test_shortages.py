@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.contrib.celery import running
-from django_pgbus.execution import shortages
+from django_pgbus.runtime.execution import shortages
 from tests.contrib.celery.app import app
 from tests.contrib.celery.running import job_of
 from tests.support.shortages import calls, configure, limit, limited_worker, shortage, work  # noqa: F401

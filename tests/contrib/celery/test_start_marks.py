@@ -11,11 +11,11 @@ import pytest
 from django.db import OperationalError, connections
 
 from django_pgbus.contrib.celery import sql
-from django_pgbus.jobs import recover
-from django_pgbus.postgres import Statement
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.message import Level
-from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.postgres import Statement
+from django_pgbus.storage.queues.leases import HeldDeliveries
+from django_pgbus.storage.queues.message import Level
+from django_pgbus.storage.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair

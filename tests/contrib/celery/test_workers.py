@@ -15,9 +15,9 @@ from celery import Task, chord
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 
 from django_pgbus import cancel
-from django_pgbus.joblogs.reading import logs_of
-from django_pgbus.jobs import operations
-from django_pgbus.reporting.health import health_report
+from django_pgbus.operations.reporting.health import health_report
+from django_pgbus.runtime.joblogs.reading import logs_of
+from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import redriving
 from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
 from tests.contrib.celery import control_tasks

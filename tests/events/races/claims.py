@@ -8,10 +8,10 @@ import pytest
 
 from django_pgbus.events import claiming
 from django_pgbus.events.processed_events import completed
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.queues import leases
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.outcomes import HeldMessage
+from django_pgbus.storage.queues import leases
 from tests.events import sample_handlers
 from tests.events.sample_handlers import (
     ONCE,

@@ -8,8 +8,8 @@ import pytest
 
 from django_pgbus.events import processed_events as verbs
 from django_pgbus.events.sql import TOPIC_SEPARATOR
-from django_pgbus.execution import killed
 from django_pgbus.models import ProcessedEvent
+from django_pgbus.runtime.execution import killed
 from django_pgbus.tasks import lifecycle
 from tests.events.races.claims import (
     comes_to_one_run,

@@ -9,9 +9,9 @@ from django.db import OperationalError
 
 from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.processed_events import completed
-from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import recover
 from django_pgbus.models import Archived
+from django_pgbus.storage.jobs import claim as job_claim
+from django_pgbus.storage.jobs import recover
 from django_pgbus.tasks import lifecycle
 from tests.events import sample_handlers
 from tests.events.races.claims import (

@@ -12,10 +12,10 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.events.sweeps import purge_orphaned
 from django_pgbus.models import Message, ProcessedEvent
-from django_pgbus.queues import leases
+from django_pgbus.storage.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up, publish_once
-from tests.jobs import noop
+from tests.storage.jobs import noop
 from tests.support.queueing import COMMITTED, LEASE, complete, holding, state
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions

@@ -7,8 +7,8 @@ import uuid
 import pytest
 
 from django_pgbus.events.processed_events import take_new
-from django_pgbus.jobs import recover
-from django_pgbus.queues.message import identity_of
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.queues.message import identity_of
 from tests.events.races.claims import held_by, is_held
 from tests.events.sample_handlers import claim_events, pick_up, publish_once
 from tests.support.queueing import COMMITTED

@@ -11,13 +11,13 @@ from django.db import transaction
 from django.urls import reverse
 
 from django_pgbus import publish, subscribe
-from django_pgbus.actions.rerun import RERUN
 from django_pgbus.events import names, processed_events, subscriptions
 from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.handlers import handlers
-from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message, ProcessedEvent
-from django_pgbus.queues import requirements
+from django_pgbus.operations.actions.rerun import RERUN
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.queues import requirements
 from django_pgbus.tasks import lifecycle, tenant_keys
 from django_pgbus.testing import deliver_published
 from tests.events.sample_handlers import (

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from django_pgbus import current_job
 from tests.guarantees.project import calls, journal
-from tests.jobs import orders
+from tests.storage.jobs import orders
 
 TIMEOUT_SECONDS = 1.0
 PAUSE_SECONDS = 0.02

@@ -102,7 +102,7 @@ def test_a_locked_table_is_not_waited_for_and_nothing_is_lost():
     assert RunCount.objects.values_list("succeeded", "failed").get() == (1, 1)
 
 
-@pytest.mark.parametrize("statement", ["postgres.sql.SET_LOCK_TIMEOUT", "insights.sql.COUNT"])
+@pytest.mark.parametrize("statement", ["storage.postgres.sql.SET_LOCK_TIMEOUT", "insights.sql.COUNT"])
 def test_counts_that_were_certainly_not_written_are_kept(statement, monkeypatch):
     tally = a_tally()
 

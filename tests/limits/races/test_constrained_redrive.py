@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
-from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
+from django_pgbus.storage.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.tasks import lifecycle
 from tests.support.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
 from tests.support.guards import outcome_of, run_without_blocking, started, waits

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import enqueue_many
-from django_pgbus.jobs import operations
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import expiry
 from django_pgbus.models import Message
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.testing import inline
 from tests.limits import expiring
 from tests.limits.expiring import EACH_RULE, has_expired, let_expire
@@ -74,7 +74,7 @@ def test_a_holder_that_ends_just_after_the_refusal_does_not_cost_the_call(task, 
             return examine(*args)
 
         monkeypatch.setattr(expiry, "examine", end_first)
-        monkeypatch.setattr("django_pgbus.jobs.blocked_executions._promote_collected", lambda awaited: None)
+        monkeypatch.setattr("django_pgbus.storage.jobs.blocked_executions._promote_collected", lambda awaited: None)
         task.enqueue("k", "fresh")
     assert waiting_calls(task) == [["k", "fresh"]]
 

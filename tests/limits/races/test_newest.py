@@ -4,12 +4,12 @@ import pytest
 from django.db import connection
 
 from django_pgbus import cancel
-from django_pgbus.jobs import operations
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import acquiring
 from django_pgbus.limits.newest import replacing, starting
 from django_pgbus.limits.newest.merging import CallSweep
 from django_pgbus.models import Archived, UniquenessKey
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.jobs.claim import pick_up
 from tests.limits.debounced import limited, quick
 from tests.limits.newest import (
     both_rules,

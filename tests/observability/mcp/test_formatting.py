@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from django_pgbus.observability.mcp import output
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.queues.stats import Count
 
 
 def test_times_are_utc_whatever_they_were(settings: Any) -> None:

@@ -13,7 +13,7 @@ from django_pgbus.models import Message
 from django_pgbus.observability.mcp import server
 from django_pgbus.observability.mcp.server import read_only_connection
 from django_pgbus.observability.mcp.tool import Tool
-from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.storage.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
 from tests.observability.mcp.asking import ask, refusal
 from tests.support.factories import MessageFactory

@@ -12,10 +12,10 @@ from django_pgbus.observability.mcp.payloads import MASK, REDACTED
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.testing import fire_schedules
-from tests.jobs import noop
 from tests.observability.mcp.asking import ask, refusal
 from tests.observability.secretive import CORE, SECRET, waits
 from tests.schedules.rows import no_schedules_in_code
+from tests.storage.jobs import noop
 from tests.support.factories import ScheduleFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -70,5 +70,5 @@ def test_arguments_and_errors_are_redacted_or_masked(settings):
     payload, error = shown(include_payload=True)
     assert json.loads(payload)["args"] == [4711, MASK]
     assert error.startswith("ValueError")
-    Schedule.objects.update(task="tests.jobs.gone")
+    Schedule.objects.update(task="tests.storage.jobs.gone")
     assert shown(include_payload=True) == (MASK, MASK)

@@ -11,7 +11,7 @@ from django.apps import apps
 
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.observability.mcp.tools import admin_actions as mcp_actions
-from django_pgbus.reporting import job_status
+from django_pgbus.operations.reporting import job_status
 from django_pgbus.tasks import lifecycle
 from tests.observability.mcp.asking import ask
 from tests.support import rows

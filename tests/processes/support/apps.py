@@ -14,7 +14,7 @@ class ProcessesConfig(AppConfig):
 
     def ready(self) -> None:
         if getattr(settings, "HARD_MARGIN", None) is not None:
-            from django_pgbus.execution import timeouts
+            from django_pgbus.runtime.execution import timeouts
 
             timeouts.HARD_MARGIN_SECONDS = settings.HARD_MARGIN
         if getattr(settings, "SWEEP_EVERY", None) is not None:

@@ -18,8 +18,8 @@ from django.db import connection, transaction
 
 from django_pgbus import is_cancelled, limits_rate, report_progress, task, workflows
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.execution import shortages
-from django_pgbus.queues.message import current_job
+from django_pgbus.runtime.execution import shortages
+from django_pgbus.storage.queues.message import current_job
 from tests.processes.support.tasks import at_once, record, sleep
 
 

@@ -6,7 +6,7 @@ import os
 
 from django_pgbus.brokers.transports import BrokerUnavailable
 from django_pgbus.brokers.transports.nats import NatsTransport
-from django_pgbus.execution import backoff
+from django_pgbus.runtime.execution import backoff
 
 # Only the worker imports this module. Its default waits after TryLater would double the duration of the test.
 backoff.TRY_LATER_SECONDS = (0.1,)

@@ -8,7 +8,7 @@ from django.db import connection, connections
 from django.db.backends.signals import connection_created
 
 from django_pgbus import consume, signals
-from django_pgbus.postgres import pooler
+from django_pgbus.storage.postgres import pooler
 from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import loop

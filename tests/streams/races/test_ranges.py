@@ -15,7 +15,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.models import EntryException, KeyLease, RangeLease
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams import group_sql, groups
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure

@@ -10,7 +10,7 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.postgres import Statement
+from django_pgbus.storage.postgres import Statement
 from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session

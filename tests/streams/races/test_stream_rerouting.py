@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from django.db import connection, transaction
 
-from django_pgbus.execution import runnable
 from django_pgbus.models import DeadLetter, Message, RoutedEntry
+from django_pgbus.runtime.execution import runnable
 from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases, routing

@@ -15,7 +15,7 @@ from django.test.utils import isolate_apps
 
 from django_pgbus import Stream
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.queues.models import JsonDocument
+from django_pgbus.storage.queues.models import JsonDocument
 from django_pgbus.streams import logs, partitions
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.logs_sql import log_table

@@ -21,8 +21,8 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.releases import known
-from django_pgbus.reporting.scan import Scan
+from django_pgbus.operations.reporting.scan import Scan
+from django_pgbus.storage.releases import known
 from tests.support.scale.pages import Page, every_page
 
 TIMES: Final = 3

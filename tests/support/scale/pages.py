@@ -32,8 +32,8 @@ from django_pgbus.models import (
     UniquenessKey,
     Worker,
 )
-from django_pgbus.reporting.errors import error_groups
-from django_pgbus.reporting.search import JobFilter
+from django_pgbus.operations.reporting.errors import error_groups
+from django_pgbus.operations.reporting.search import JobFilter
 
 OURS: Final = "admin/pgbus/"
 CHOICES: Final = 2  # of a filter that are asked for

@@ -53,7 +53,7 @@ EXCEPTIONS: Final = (
 )
 TRACEBACK_FORMAT: Final = """\
 Traceback (most recent call last):
-  File "/srv/venv/lib/python3.13/site-packages/django_pgbus/execution/executor.py", line 210, in run
+  File "/srv/venv/lib/python3.13/site-packages/django_pgbus/runtime/execution/executor.py", line 210, in run
     result = task.call(*args, **kwargs)
   File "/srv/app/shop/tasks.py", line 31, in import_row
     return rows.load(number)

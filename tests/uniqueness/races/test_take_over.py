@@ -13,12 +13,12 @@ from django.utils import timezone
 
 from django_pgbus import signals
 from django_pgbus.concurrency import semaphore_slots as slots_module
-from django_pgbus.jobs import operations
-from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.queues import leases
+from django_pgbus.storage.jobs import operations
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues import leases
 from tests.support.constrained import (
     alone,
     alone_and_one,
@@ -439,7 +439,7 @@ def test_the_sweep_leaves_a_holder_with_heartbeats_alone():
 
 
 def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "1ms")
+    monkeypatch.setattr("django_pgbus.storage.postgres.timeouts.BATCH_LOCK_TIMEOUT", "1ms")
     holders = [started(alone, key) for key in "ab"]
     stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
     claim_and_pick_up()

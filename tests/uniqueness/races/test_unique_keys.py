@@ -14,11 +14,11 @@ from django.db import OperationalError, connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, cancel, enqueue_many, set_concurrency_limit
-from django_pgbus.jobs import end as job_end
-from django_pgbus.jobs import inserting
-from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.limits import admission, admission_sql
 from django_pgbus.models import Archived, Message, UniquenessKey
+from django_pgbus.storage.jobs import end as job_end
+from django_pgbus.storage.jobs import inserting
+from django_pgbus.storage.jobs.outcomes import Rescheduled
 from django_pgbus.tasks import lifecycle
 from django_pgbus.uniqueness import keys as sweeps
 from django_pgbus.uniqueness import keys as unique_keys

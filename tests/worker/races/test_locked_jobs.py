@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.jobs import recover
-from django_pgbus.jobs.claim import pick_up
+from django_pgbus.storage.jobs import recover
+from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.support.constrained import enqueue, one

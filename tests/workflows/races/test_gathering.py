@@ -9,7 +9,7 @@ import pytest
 from django_pgbus import cancel
 from django_pgbus.batches import finish
 from django_pgbus.models import Batch, Message, StoredStep
-from django_pgbus.queues.message import Level
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import children
 from django_pgbus.workflows.run import WorkflowRun

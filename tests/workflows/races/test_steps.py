@@ -14,10 +14,10 @@ from django.db import OperationalError, connection, connections, transaction
 
 from django_pgbus import cancel, signals, wait_for_result, workflows
 from django_pgbus.exceptions import TaskTimeout, WorkflowError
-from django_pgbus.execution.executor import Superseded
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Compensation, Delayed
-from django_pgbus.queues.leases import renew
+from django_pgbus.runtime.execution.executor import Superseded
+from django_pgbus.storage.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.storage.queues.leases import renew
 from django_pgbus.workflows import sql, store
 from tests.support.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, requeue, requeue_expired, state
 from tests.support.running import a_worker

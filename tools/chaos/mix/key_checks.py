@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Final
 
-from django_pgbus.breakers.policy import EXCUSED_WAITS
+from django_pgbus.limits.breakers.policy import EXCUSED_WAITS
 from tools.chaos.causes import FREEZES, KILLS, Causes
 from tools.chaos.control_checks import PER, RATES
 from tools.chaos.key_order import NEVER, began_while_halted, claim_of, halts, leased_runs

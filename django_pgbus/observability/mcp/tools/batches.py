@@ -12,7 +12,7 @@ from django_pgbus.batches import stats
 from django_pgbus.batches.stats import BatchStats, BatchSummary, Places
 from django_pgbus.observability.mcp import inputs, output
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.queues.stats import Count
+from django_pgbus.storage.queues.stats import Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

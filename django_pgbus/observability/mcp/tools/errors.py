@@ -10,8 +10,8 @@ from pydantic import Field
 
 from django_pgbus.observability.mcp import inputs, output, payloads
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.reporting import breakers, errors
-from django_pgbus.reporting.search import JobFilter, parse_time
+from django_pgbus.operations.reporting import breakers, errors
+from django_pgbus.operations.reporting.search import JobFilter, parse_time
 
 QueueName = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
 ExceptionClass = Annotated[inputs.Text, Field(description="Only this exception: its dotted path or its class name.")]

@@ -14,10 +14,10 @@ from django_pgbus.events import stats
 from django_pgbus.events.stats import Copy, Counts
 from django_pgbus.observability.mcp import inputs, output, payloads
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import as_json
-from django_pgbus.reporting.job import published_event
-from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.formatting import as_json
+from django_pgbus.operations.reporting.job import published_event
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from django_pgbus.observability.mcp import output
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.health import Status, health_report
+from django_pgbus.operations.reporting.health import Status, health_report
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.worker.stats import Health
 
 

@@ -11,9 +11,9 @@ from pydantic import Field
 from django_pgbus.insights.stats import empty_if_unreadable, paces
 from django_pgbus.observability.mcp import inputs, output
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.queues import stats
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
+from django_pgbus.operations.reporting.queues import QueueStatus, QueueView, queue_views
+from django_pgbus.storage.queues import stats
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.worker import stats as worker_stats
 
 QUEUE_STATES: Final[dict[QueueStatus, str]] = {

@@ -9,7 +9,7 @@ from typing import Annotated
 from pydantic import Field
 
 from django_pgbus.observability.mcp import inputs, output, payloads
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.operations.reporting.masking import Code, Contents
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats, State
 from django_pgbus.tasks.lookup import task_at

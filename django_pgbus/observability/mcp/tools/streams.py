@@ -14,12 +14,11 @@ from pydantic import Field
 
 from django_pgbus.observability.mcp import inputs, output, payloads
 from django_pgbus.observability.mcp.output import Refused
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import as_json
-from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES
-from django_pgbus.reporting.streams import (
+from django_pgbus.operations.reporting import job_status
+from django_pgbus.operations.reporting.formatting import as_json
+from django_pgbus.operations.reporting.job_status import SystemSnapshot
+from django_pgbus.operations.reporting.masking import MAX_PREVIEWED_BYTES
+from django_pgbus.operations.reporting.streams import (
     HALT_REASON_TEXTS,
     STATUS_LABELS,
     explain_blockers,
@@ -29,6 +28,7 @@ from django_pgbus.reporting.streams import (
     status_of,
     why_hidden,
 )
+from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import FailedEntrySummary, GroupState, StreamState

@@ -11,7 +11,7 @@ from pydantic import Field
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Runs, Window
 from django_pgbus.observability.mcp import inputs, output
-from django_pgbus.reporting.task_names import stored_names
+from django_pgbus.operations.reporting.task_names import stored_names
 
 Grouping = Literal["tasks", "queues"]
 Order = Literal["run_seconds", "slowest", "failures", "number"]

@@ -40,7 +40,7 @@ class FailingThreadsConfig(AppConfig):
     name = "tests.processes.support.failing_threads"
 
     def ready(self):
-        from django_pgbus.isolation import interception, thread_health
+        from django_pgbus.runtime.isolation import interception, thread_health
         from django_pgbus.streams.consuming import group_runner
         from django_pgbus.worker.loops.dispatcher import Dispatcher
         from django_pgbus.worker.pools import child, processes, threads

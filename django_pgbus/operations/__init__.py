@@ -1,0 +1,1 @@
+"""What operators see and do. The admin, the commands and the MCP server only render it."""

@@ -1,0 +1,112 @@
+"""
+List and run the checks of `pgbus_doctor`, which finds problems that could keep jobs from running.
+
+Django's system checks run first, since they find most problems without a worker. The other checks inspect the live
+database. They are read-only, independent of each other, and limited in rows and time. A check that raises an exception
+is reported as a finding, and the remaining checks still run.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Final
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DatabaseError, connections
+
+from django_pgbus import features
+from django_pgbus.conf import database
+from django_pgbus.events import doctor as events_doctor
+from django_pgbus.operations.doctor import (
+    brokers,
+    connection_limits,
+    permissions,
+    problems,
+    project,
+    queues,
+    schema,
+    sequences,
+    server,
+    server_settings,
+    streams,
+    tasks,
+    vacuum,
+    workers,
+)
+from django_pgbus.runtime.plugins.findings import Check, Finding, Findings, Grade, first_line
+from django_pgbus.schedules import doctor as schedules_doctor
+from django_pgbus.storage.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
+from django_pgbus.workflows import doctor as workflows_doctor
+
+STATEMENT_TIMEOUT_SECONDS: Final = 5.0
+
+# The checks that need the database, by the subject under which their findings are printed.
+CHECKS: Final[dict[str, Check]] = {
+    "database": server.server,
+    "settings": server_settings.check,
+    "schema": schema.migrations,
+    "tables": schema.tables,
+    "sequences": sequences.check,
+    "permissions": permissions.check,
+    "exposure": permissions.exposure,
+    "notifications": server.notifications,
+    "connections": connection_limits.check,
+    "workers": workers.versions,
+    "heartbeats": workers.heartbeats,
+    "queues": queues.check,
+    "features": workers.required_features,
+    "dead letters": problems.dead_letters,
+    "locks": problems.locks,
+    "tasks": tasks.check,
+    "events": events_doctor.check,
+    "workflows": workflows_doctor.check,
+    "schedules": schedules_doctor.check,
+    "streams": streams.check,
+    "brokers": brokers.check,
+    **dict(features.collect("doctor", "CHECKS")),  # Installed apps of pgbus may add their own.
+    "autovacuum": vacuum.tables,
+    "transactions": vacuum.transactions,
+}
+
+
+def examine() -> Findings:
+    """Run all checks in order and yield their findings."""
+    yield from _run_check("configuration", project.configuration)
+    yield from _run_check("driver", project.driver)
+    yield from _run_check("patches", project.patches)
+    try:
+        alias = database()
+    except ImproperlyConfigured as error:
+        yield Finding(Grade.FAIL, "database", str(error))
+        return
+    yield from _run_check("routing", project.routing)
+    yield from _examine_database(alias)
+
+
+def _examine_database(alias: str) -> Findings:
+    """Run `CHECKS` on a connection of the doctor's own, so that its timeout does not stay on the caller's connection."""
+    callers_connection = connections[alias]
+    connection = own_connection("doctor")  # This replaces `connections[alias]`.
+    try:
+        connection.connect()
+        STATEMENT_TIMEOUT.apply(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
+    except Exception as error:
+        text = f"cannot connect to alias {alias!r}: {first_line(error)}"
+        yield Finding(Grade.FAIL, "database", text, "Check DATABASES.")
+    else:
+        # The problems that `pgbus status` reports are added to each check's findings, but read only once.
+        read_problems = cache(problems.read)
+        for subject, check in CHECKS.items():
+            yield from problems.merged(subject, _run_check(subject, check), read_problems)
+    finally:
+        close(connection)
+        connections[alias] = callers_connection
+
+
+def _run_check(subject: str, check: Check) -> Findings:
+    try:
+        yield from check()
+    except Exception as error:
+        # A statement can fail just because of the doctor's short timeout, so a database error is only a warning.
+        grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
+        yield Finding(grade, subject, f"the check could not run: {first_line(error)}")

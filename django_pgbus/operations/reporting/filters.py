@@ -1,0 +1,121 @@
+"""The conditions of a job search, validated before any query runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Final
+from uuid import UUID
+
+from django_pgbus.storage.jobs.stats import STATES
+from django_pgbus.storage.postgres.keys import key_problem
+from django_pgbus.utils.reprs import short_repr
+from django_pgbus.utils.timezones import aware
+
+MAX_CHARACTERS: Final = 1_000
+_TEXT_FIELDS: Final = ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobFilter:
+    """
+    The conditions that a job must all meet. Empty fields match every job. Raises ValueError for invalid values.
+
+    states: any of `storage.jobs.stats.STATES`.
+    task: a task's dotted path, or a handler's name or path. It also selects the jobs under that handler's other names.
+        STREAM/GROUP selects the jobs that this group has routed.
+    queue: the exact queue name.
+    exception: the class of the last failed attempt, as a dotted path or a bare class name.
+    worker: the id of the worker that runs the job or that ended it.
+    since, until: when the job entered its state; `since` is inclusive and `until` exclusive. For a delayed job this is
+        its last failure, or else the time it was enqueued.
+    text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
+        `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
+        matches only its own jobs. Its words may match separately, unless `phrase` is true. An event's id is its UUID
+        or the string that its publisher gave.
+    name: part of the task path, the topic, or a handler's name or path. Ignores case and, unlike `text`, reads no payloads.
+    error_group: the id of an error group.
+    reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
+        reasons are separated by commas.
+    waits_for, key: what a parked job waits for, and the stored key. A secret key must not come from a user's guess.
+    batch, event: the id of the job's batch, or of the event that it delivers.
+    kind: "events" for jobs that deliver an event, or "workflows" for jobs that have stored a step.
+    or_when: "enqueued" or "failed". An unfinished job that entered its state after `until` also matches if it was
+        enqueued, or first failed, between `since` and `until`. A retried dead letter counts from its next failure.
+    """
+
+    states: Sequence[str] = ()
+    task: str = ""
+    queue: str = ""
+    exception: str = ""
+    worker: UUID | str | None = None
+    since: datetime | None = None
+    until: datetime | None = None
+    text: str = field(default="", repr=False)  # An operator may paste a secret, and error trackers send reprs.
+    phrase: bool = False
+    name: str = ""
+    error_group: str = ""
+    reason: str = ""
+    waits_for: str = ""
+    key: str = field(default="", repr=False)
+    batch: int | None = None
+    event: UUID | None = None
+    kind: str = ""
+    or_when: str = ""
+
+    def __post_init__(self) -> None:
+        for name in _TEXT_FIELDS:
+            _check_text(name, getattr(self, name))
+        if self.kind not in ("", "events", "workflows"):
+            raise ValueError(f"kind must be 'events' or 'workflows', got {short_repr(self.kind)}.")
+        since = _in_utc("since", self.since)
+        until = _in_utc("until", self.until)
+        if since and until and since > until:
+            raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
+
+        # The class is frozen, so the normalized values cannot be assigned directly.
+        object.__setattr__(self, "states", _clean_states(self.states))
+        object.__setattr__(self, "worker", _clean_worker(self.worker))
+        object.__setattr__(self, "text", self.text.strip())
+        object.__setattr__(self, "since", since)
+        object.__setattr__(self, "until", until)
+
+
+def _check_text(name: str, given: object) -> None:
+    """Raise ValueError unless the value is a string that PostgreSQL can store, and is not too long."""
+    if given != "" and (problem := key_problem(given)):
+        raise ValueError(f"{name} {problem}.")
+    length = len(str(given))
+    if length > MAX_CHARACTERS:
+        raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
+
+
+def _clean_states(given: object) -> tuple[str, ...]:
+    if isinstance(given, str) or not isinstance(given, Iterable):
+        raise ValueError(f"states must be a sequence of states, such as ('dead',), got {short_repr(given)}.")
+    states = list(given)
+    for state in states:
+        if not isinstance(state, str) or state not in STATES:
+            raise ValueError(f"Unknown state {short_repr(state)}: expected one of {', '.join(STATES)}.")
+    return tuple(dict.fromkeys(states))
+
+
+def _clean_worker(given: object) -> UUID | None:
+    if given is None or given == "":
+        return None
+    try:
+        return UUID(str(given))
+    except ValueError:
+        raise ValueError(f"worker must be a worker's id (a UUID), got {short_repr(given)}.") from None
+
+
+def _in_utc(name: str, given: object) -> datetime | None:
+    if given is None:
+        return None
+    if not isinstance(given, datetime):
+        raise ValueError(f"{name} must be a datetime, got {type(given).__name__}.")
+    try:
+        return aware(given).astimezone(UTC)
+    except OverflowError:
+        raise ValueError(f"{name} must be within the years 1 to 9999 in UTC, got {given.isoformat()}.") from None

@@ -1,0 +1,127 @@
+"""
+What operators see of the shares of a concurrency key: their masked names, their cap, and which of them have reached it.
+
+Keys and jobs without shares cost no query.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from django.utils.translation import gettext, ngettext
+
+from django_pgbus.concurrency.policy import BoundLimit
+from django_pgbus.limits import concurrency_stats
+from django_pgbus.limits.concurrency_stats import KeyStats, SlotHolder
+from django_pgbus.operations.reporting import formatting
+from django_pgbus.operations.reporting.key_masking import job_columns, masked_constraints
+from django_pgbus.storage.jobs.constraints import parse_or_empty
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.rules import as_declared_now
+
+MAX_LISTED_SHARES: Final = 5
+MAX_NAME_CHARACTERS: Final = 40
+
+
+def limit_with_share(constraints: str | None) -> BoundLimit | None:
+    """Return the concurrency limit in a job's constraints, if the job has a share."""
+    limit = parse_or_empty(constraints).get(BoundLimit)
+    return limit if limit and limit.share else None
+
+
+def awaits_turn(job: Any) -> bool:
+    """Return whether a job with a share is parked for a slot. It then has no fixed place among the key's parked jobs."""
+    stored = getattr(job, "constraints", None)  # A copy on an event's page has none.
+    return getattr(job, "waits_for", "") == BoundLimit.waits_for and limit_with_share(stored) is not None
+
+
+def cap_of(task: str, limit: BoundLimit) -> int | None:
+    """Return the `each` that applies now to a job with this stored limit, which a deploy may have changed."""
+    declared = as_declared_now(task, limit, None)
+    return declared.each if declared else None
+
+
+def with_shares(keys: Sequence[KeyStats]) -> list[KeyStats]:
+    """Fill in each key's `each`, and the masked `share` of its holders."""
+    jobs = _JobsWithShares([id for key in keys for id in _jobs_that_may_have_shares(key)])
+    return [
+        replace(key, each=jobs.cap(_jobs_that_may_have_shares(key)), holders=jobs.named(key.holders)) for key in keys
+    ]
+
+
+def named_holders(holders: Sequence[SlotHolder]) -> Sequence[SlotHolder]:
+    """Fill in the masked `share` of these holders."""
+    return _JobsWithShares([holder.message for holder in holders if holder.share_hash]).named(holders)
+
+
+def _jobs_that_may_have_shares(key: KeyStats) -> list[int]:
+    parked = [key.highest] if key.highest and key.highest_has_share else []
+    return parked + [holder.message for holder in key.holders if holder.share_hash]
+
+
+class _JobsWithShares:
+    """The tasks and the masked limits of some jobs, read with at most two queries."""
+
+    def __init__(self, ids: Collection[int]) -> None:
+        rows = job_columns(ids, "id", "task", "constraints")
+        masked = masked_constraints(rows)
+        self._tasks = {id: task for id, task, _text in rows}
+        self._limits = {id: limit for id, _task, text in rows if (limit := limit_with_share(masked.get(id, text)))}
+        # Any job that masks a share decides its name.
+        self._masked_names = {
+            limit.share: limit.share_name for limit in self._limits.values() if MASK in limit.share_name
+        }
+
+    def cap(self, ids: Iterable[int]) -> int | None:
+        """Return the cap of the first of these jobs that still exists."""
+        return next((cap_of(self._tasks[id], self._limits[id]) for id in ids if id in self._limits), None)
+
+    def named(self, holders: Iterable[SlotHolder]) -> tuple[SlotHolder, ...]:
+        """Return the holders with the names of their shares."""
+        return tuple(replace(holder, share=self._name(holder.message)) for holder in holders)
+
+    def _name(self, id: int) -> str:
+        limit = self._limits.get(id)
+        return self._masked_names.get(limit.share, limit.share_name) if limit else ""
+
+
+def caps_reached(jobs: Iterable[Any]) -> dict[int, int]:
+    """Return {id: `each`} for those of the jobs that are parked for a slot, and whose share holds all that it may."""
+    capped = [
+        (job.id, limit, each)
+        for job in jobs
+        if awaits_turn(job) and (limit := limit_with_share(job.constraints)) and (each := cap_of(job.task, limit))
+    ]
+    if not capped:
+        return {}
+    held = concurrency_stats.slots_by_share({limit.key for _id, limit, _each in capped})
+    return {id: each for id, limit, each in capped if held.get((limit.key, limit.share), 0) >= each}
+
+
+def describe_cap(each: int | None) -> str:
+    """Return "at most 2 each", or "" if shares have no cap."""
+    if each is None:
+        return ""
+    return ngettext("at most %(number)s each", "at most %(number)s each", each) % {"number": formatting.number(each)}
+
+
+def describe_share(masked_name: str, each: int | None = None) -> str:
+    """Return "share acme", or "share acme, at most 2 each"."""
+    share = gettext("share %(name)s") % {"name": formatting.printable(masked_name)}
+    return f"{share}, {describe_cap(each)}" if each else share
+
+
+def list_shares(key: KeyStats) -> str:
+    """Return the shares that hold a key's slots, as in "acme (2), globex (1)". Slots are counted if all were read."""
+    slots = Counter((holder.share, holder.share_hash) for holder in key.holders if holder.share)
+    is_complete = len(key.holders) >= key.slots.number
+    listed = [
+        formatting.shortened(name, MAX_NAME_CHARACTERS) + (f" ({number})" if is_complete else "")
+        for (name, _hash), number in slots.most_common(MAX_LISTED_SHARES)
+    ]
+    if listed and (len(slots) > MAX_LISTED_SHARES or not is_complete):
+        listed.append("…")
+    return ", ".join(listed)

@@ -1,0 +1,1 @@
+"""One run of a job: call it, keep it apart from other jobs, and record what it reports."""
