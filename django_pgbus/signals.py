@@ -11,8 +11,8 @@ error tracker. Sensitive values are masked in both, but not in `exception`.
 PostgreSQL's errors can quote a row or a value. When a worker logs the error of one of its own statements, it keeps only
 the SQLSTATE and the primary message, and omits that too if it may quote a value. PostgreSQL's log has the rest.
 
-`delivery` is a `storage.queues.message.Delivery`: one claim of a job by a worker. A receiver must not change it, and may read
-these fields. The others are internal.
+`delivery` is a `django_pgbus.Delivery`: one claim of a job by a worker. A receiver must not change it, and may
+read these fields. The others are internal.
 
 | Field | Value |
 | --- | --- |

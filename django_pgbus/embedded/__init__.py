@@ -1,8 +1,8 @@
 """
 Run a PostgreSQL server for demos and tests, without any setup.
 
-This is a real server, which the example project and the tests of django-pgbus start. `storage/postgres/` is the code that talks
-to a server.
+This is a real server, which the example project and the tests of django-pgbus start. `storage/postgres/` is the code that
+talks to a server.
 
 `EmbeddedPostgres(folder).start()` starts the server for a folder, or joins it if it is already running. The server stops
 after the last process that uses it has exited, even by kill -9. It listens only on a Unix socket and has no passwords,

@@ -1,5 +1,6 @@
 """
 The management commands: `runworker`, `pgbus` and the others.
 
-They parse options and print. The work is done in `worker/`, `operations/actions/`, `operations/reporting/` and `operations/doctor/`.
+They parse options and print. The work is done in `worker/`, `operations/actions/`, `operations/reporting/` and
+`operations/doctor/`.
 """

@@ -1,1 +1,5 @@
-"""One run of a job: call it, keep it apart from other jobs, and record what it reports."""
+"""
+One run of a job: call it, keep it apart from other jobs, and record what it reports.
+
+`worker/` starts the run, and `storage/` stores its outcome.
+"""

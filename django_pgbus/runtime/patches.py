@@ -80,7 +80,8 @@ PATCHES: Final = (
           group="threads"),
     Patch(When.JOBS, "multiprocessing.pool:ApplyResult", "__init__", f"{_THREADS}:create_result",
           "A pool's callbacks work for the job that passed them.", group="threads"),
-    Patch(When.JOBS, "django.db.backends.base.base:BaseDatabaseWrapper", "connect", "storage.postgres.pinning:refuse_reconnect",
+    Patch(When.JOBS, "django.db.backends.base.base:BaseDatabaseWrapper", "connect",
+          "storage.postgres.pinning:refuse_reconnect",
           "A transactional task, handler or step cannot replace its connection.", also_in_pool_child=True),
 
     Patch(When.WORKER, "threading:Thread", "__init__", f"{_SCOPE}:create_thread",

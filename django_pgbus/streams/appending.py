@@ -136,8 +136,8 @@ def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
 
 
 # --- Notify workers that a stream has new entries -----------------------------------------------------------
-# As for queues (`storage/queues/wake.py`), the NOTIFY is sent after the commit. If sending fails, the caller sees no error and
-# workers find the entries with their next poll.
+# As for queues (`storage/queues/wake.py`), the NOTIFY is sent after the commit. If sending fails, the caller sees no error
+# and workers find the entries with their next poll.
 
 
 class _StreamWakeHook(CommitHook):

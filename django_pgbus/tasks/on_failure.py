@@ -1,8 +1,8 @@
 """
 Validate the option `on_failure`, and describe its task for storage with a job.
 
-With `@task(on_failure=refund)`, `refund` is the failure task. If a job ends without success, `tasks/failure_tasks/` enqueues that
-task with the same arguments.
+With `@task(on_failure=refund)`, `refund` is the failure task. If a job ends without success, `tasks/failure_tasks/` enqueues
+that task with the same arguments.
 """
 
 from __future__ import annotations

@@ -135,7 +135,7 @@ def shielded(function: Callable[P, T]) -> Callable[P, T]:
 
 
 def shield_handle(handle: Callable[P, T]) -> Callable[P, T]:
-    """Shield `Logger.handle`, which calls a record's handlers. `runtime/patches.py` installs this and the next two in a worker."""
+    """Shield `Logger.handle`, which calls a record's handlers. In a worker, it and the next two are patched in."""
     return _decorate_as("logging", shielded, handle)
 
 

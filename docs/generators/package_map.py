@@ -16,11 +16,10 @@ INTRO = """# The package
 # The folders of each section, in the order in which to read them.
 SECTIONS = {
     "The core: start here": "uniqueness concurrency limits events streams worker admin",
-    "A job's way: the engine": "tasks formats jobs queues execution postgres",
-    "Around each job": "isolation releases log plugins utils",
-    "What operators see and do": "reporting actions doctor management observability",
-    "Optional features": "schedules batches workflows breakers failure_tasks progress joblogs insights live brokers contrib",
-    "For a project's development": "testing embedded",
+    "A job's way: the engine": "tasks storage runtime",
+    "What operators see and do": "operations management observability",
+    "Optional features": "schedules batches workflows insights live brokers contrib",
+    "For a project's development": "testing embedded utils",
 }
 ENGINE_NOTE = (
     "The engine enqueues, stores and runs a plain job. It imports no feature, not even limits, events or streams."
@@ -41,7 +40,8 @@ Where is a limit checked?
 `limits/admission.py` at enqueue, and `limits/acquiring.py` just before the job runs
 
 Where is a job claimed?
-`worker/loops/consumer.py` decides when, `worker/claiming/claims.py` how many, `storage/queues/claimer.py` claims, and `CLAIM`
+`worker/loops/consumer.py` decides when, `worker/claiming/claims.py` how many, `storage/queues/claimer.py` claims, and
+`CLAIM`
 in `storage/queues/claim_sql.py` is the SQL.
 
 Where does a job run?
@@ -61,7 +61,8 @@ When is an outcome stored?
 `worker/loops/completer.py`
 
 What follows a failure?
-`runtime/execution/deciding.py` chooses a retry, a wait or a dead letter. `runtime/execution/concluding.py` reports every ending, with
+`runtime/execution/deciding.py` chooses a retry, a wait or a dead letter. `runtime/execution/concluding.py` reports
+every ending, with
 the signals in `runtime/execution/endings.py`.
 
 Where do I keep state about a run?
@@ -78,7 +79,8 @@ Where is middleware applied?
 run.
 
 What is patched?
-`runtime/patches.py` has the table, which [Patches](../docs/architecture/patches.md) shows. `runtime/execution/threads.py` and
+`runtime/patches.py` has the table, which [Patches](../docs/architecture/patches.md) shows.
+`runtime/execution/threads.py` and
 `runtime/isolation/` have most of the wrappers.
 
 How do updates reach a browser?
@@ -95,11 +97,13 @@ How does a rate limit work?
 transactions, and `limits/rate/starts.py` the timing.
 
 How does a circuit breaker work?
-`limits/breakers/__init__.py` explains it. `limits/breakers/hooks.py` decides about a job, and `limits/breakers/state.py` changes a key's
+`limits/breakers/__init__.py` explains it. `limits/breakers/hooks.py` decides about a job, and
+`limits/breakers/state.py` changes a key's
 row.
 
 What does a timeout do?
-`runtime/execution/timeouts.py` raises `TaskTimeout` in a sync job's thread. `runtime/execution/awaiting.py` cancels an async job.
+`runtime/execution/timeouts.py` raises `TaskTimeout` in a sync job's thread. `runtime/execution/awaiting.py` cancels an
+async job.
 `worker/supervisor/hard_timeouts.py` deals with a process that cannot stop the job itself.
 
 What stops a run that has lost its lease?
@@ -131,7 +135,8 @@ What does the database do by itself?
 `migrations/` defines the [triggers](../docs/architecture/tables.md#triggers).
 
 How are jobs searched?
-`operations/reporting/scan.py` reads the job tables in bounded steps, and `operations/reporting/search_text.py` decides on masked values
+`operations/reporting/scan.py` reads the job tables in bounded steps, and `operations/reporting/search_text.py` decides
+on masked values
 whether a job matches.
 
 What happens after a crash?

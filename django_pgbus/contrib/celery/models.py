@@ -5,8 +5,8 @@ A send inserts the row together with its job. The members of a canvas are also l
 of the canvas.
 
 The row also holds the start mark, which records that a task without `acks_late` has started. The claim records that for
-a job that goes straight to a child which has worked before (`storage/queues/start_marks.py`), and every orderly requeue of a job
-that did not start undoes the mark. Any other run records its start with a statement of its own.
+a job that goes straight to a child which has worked before (`storage/queues/start_marks.py`), and every orderly requeue of a
+job that did not start undoes the mark. Any other run records its start with a statement of its own.
 """
 
 from __future__ import annotations

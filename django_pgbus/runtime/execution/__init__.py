@@ -1,7 +1,8 @@
 """
 Run a claimed job: call its function, enforce its timeout, and turn the result into an outcome.
 
-This folder knows one run, whichever thread or process it is in. `worker/` starts the run, and `storage/jobs/` stores its outcome.
+This folder knows one run, whichever thread or process it is in. `worker/` starts the run, and `storage/jobs/` stores its
+outcome.
 
 Start with these, in this order:
 

@@ -183,7 +183,7 @@ def _is_still_claimed(delivery: Delivery) -> bool:
 
 
 def _outranks_cancel(outcome: StoredOutcome) -> bool:
-    """Return whether `storage/jobs/end.py` stores the outcome despite a cancel request, because the job's work is finished."""
+    """Return whether `storage/jobs/end.py` stores the outcome despite a cancel request, because the work is finished."""
     if isinstance(outcome, Success):
         # `next_link` is a job to enqueue after this one. In a chain it is the next task, and this job's work is finished.
         # Otherwise it continues a job that has called restart(), whose work is unfinished; see `end.complete()`.

@@ -127,7 +127,7 @@ class Scope:
         self.stop()
 
     def note_failure(self) -> None:
-        """If the coroutine has timed out, `runtime/isolation/interception.py` refuses its abandoned calls' queries from now on."""
+        """If the coroutine has timed out, `isolation/interception.py` refuses its abandoned calls' queries from now on."""
         self.has_failed = True
         if self.timed_out:
             # The coroutine's calls in threads have gone on since the timeout, and may have started more statements.
@@ -365,8 +365,8 @@ async def stoppable(seconds: float | None) -> AsyncIterator[asyncio.TimerHandle 
     # While this flag is set, the pool also stops the scope when it cancels the job's asyncio task. Before and after, the
     # job is in the worker's own steps, whose statements must not be cancelled.
     scope.stoppable = True
-    # After a timeout, `has_failed` makes `runtime/isolation/interception.py` refuse the queries of the job's abandoned calls. An
-    # earlier coroutine in the same scope may have left it set.
+    # After a timeout, `has_failed` makes `runtime/isolation/interception.py` refuse the queries of the job's abandoned
+    # calls. An earlier coroutine in the same scope may have left it set.
     scope.has_failed = False
     try:
         yield timer

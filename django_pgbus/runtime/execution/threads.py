@@ -5,9 +5,9 @@ A thread works for the job that started it. A pool's threads work for no job, ex
 job has submitted. A daemon thread may go on to serve other jobs, so it leaves its job once that has ended and another
 job runs.
 
-Python passes no context variables to threads or pools, so `runtime/patches.py` replaces methods such as `Thread.start()` with the
-wrappers at the end of this module. In a worker, they also add threads to the run's `Scope`. A child of the process pool has
-only one job, and installs only the wrappers that record a `PoolCall`.
+Python passes no context variables to threads or pools, so `runtime/patches.py` replaces methods such as `Thread.start()`
+with the wrappers at the end of this module. In a worker, they also add threads to the run's `Scope`. A child of the process
+pool has only one job, and installs only the wrappers that record a `PoolCall`.
 """
 
 from __future__ import annotations
@@ -143,8 +143,8 @@ _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 # identity does not keep the job alive.
 _last_ended_identity: Final[deque[DeliveryIdentity]] = deque(maxlen=1)
 
-# In a worker, `runtime/isolation/interception.py` sets this. It takes a scope, an executor and a call, and wraps the call so that it
-# runs in that scope and is stopped with the job.
+# In a worker, `runtime/isolation/interception.py` sets this. It takes a scope, an executor and a call, and wraps the call so
+# that it runs in that scope and is stopped with the job.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
 
 
@@ -469,7 +469,8 @@ def submit_to_processes(
     if run_scope is None:  # Outside a worker, nothing stops a job's processes.
         return submit_to_pool()
 
-    # `runtime/isolation/interception.py` records the scope in which a pool was created. The job's own pool stops with the job.
+    # `runtime/isolation/interception.py` records the scope in which a pool was created. The job's own pool stops with the
+    # job.
     if getattr(executor, "pgbus_scope", None) is run_scope:
         return submit_to_pool()
 

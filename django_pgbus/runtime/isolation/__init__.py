@@ -1,8 +1,8 @@
 """
 Keep what one job starts or changes from affecting the next job, and likewise for the project's tests.
 
-`runtime/execution/` stops what a job has started when that job is interrupted. This folder notices those things, and cleans up
-between jobs.
+`runtime/execution/` stops what a job has started when that job is interrupted. This folder notices those things, and cleans
+up between jobs.
 
     cleanup.py           resets a thread and its database connections after each job
     interception.py      notices the programs, threads and statements that a job starts

@@ -5,8 +5,8 @@ The record lets the worker stop them with the job, as after a timeout. It also s
 session, which the next job must then not get. A scope is `stopped` from the moment of a stop, `finished` once the stopped
 job's function has ended, and `closed` once any job is over.
 
-Python and psycopg have no hooks for this, so `runtime/patches.py` installs this module's wrappers in worker processes. A function
-with `@_in_scope` replaces the function that it receives as `original`, but only inside a job.
+Python and psycopg have no hooks for this, so `runtime/patches.py` installs this module's wrappers in worker processes. A
+function with `@_in_scope` replaces the function that it receives as `original`, but only inside a job.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ Only this module knows its members and their order:
     {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
      "options":{"max_attempts":2},           `JobOptions`, `StoredFailure` and `StoredRerun`
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
-     "args":[],"kwargs":{},"types":[...],    the body (`storage/formats/payload.py`); an event has "payload" and "headers" instead
+     "args":[],"kwargs":{},"types":[...],    the body (`payload.py`); an event has "payload" and "headers" instead
      "external_id":"stripe:evt_1",           the string that an event's publisher gave as its id
      "context":{"language":"de"},            what the middleware captured
      "trace":{"traceparent":"..."}}          the tracing headers

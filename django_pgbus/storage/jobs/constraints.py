@@ -237,8 +237,8 @@ class Constraints:
             requires |= {requirements.ON_FAILURE}
 
         # SQL searches this JSON as text, so keep the default spacing of `json.dumps()`. `PARK` and the conditions in
-        # `storage/queues/fragments.py` depend on it. `NEWEST_KEY` also needs each rule to begin with "key" and then "name", which
-        # is the order of the fields of `Bound`.
+        # `storage/queues/fragments.py` depend on it. `NEWEST_KEY` also needs each rule to begin with "key" and then "name",
+        # which is the order of the fields of `Bound`.
         if requires:
             return json.dumps([sorted(requires), document])
         return json.dumps(document) if document else None

@@ -10,8 +10,8 @@ feature's function, and has no body.
 When a plain job is enqueued, claimed or run, the engine calls no hook. Each function picks the jobs that concern its
 feature, and runs no statement if there are none.
 
-`storage/queues/leases.py` calls one more hook, `on_renewed(deliveries)`, with the jobs that have constraints and whose leases it
-has renewed.
+`storage/queues/leases.py` calls one more hook, `on_renewed(deliveries)`, with the jobs that have constraints and whose
+leases it has renewed.
 """
 # mypy: disable-error-code="empty-body"
 
@@ -102,8 +102,8 @@ def start_marks(tasks: Collection[str]) -> StartMarkStatements | None:
     """
     Return a claim statement that also records the starts of jobs, or None to use the normal claim.
 
-    `tasks` are the tasks that run in the process pool (see `storage/queues/start_marks.py`). The claim must not record the start of
-    a suspect. It returns an extra column for each job:
+    `tasks` are the tasks that run in the process pool (see `storage/queues/start_marks.py`). The claim must not record the
+    start of a suspect. It returns an extra column for each job:
 
     - true: the start was recorded. If the job is requeued before it runs, `on_end` must undo the record.
     - false: the job may start, but nothing was recorded.

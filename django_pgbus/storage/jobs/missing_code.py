@@ -1,7 +1,8 @@
 """
 Park the jobs whose code this worker lacks, and remember not to take them again.
 
-Such a job is parked under a key that names the missing code, and waits for a newer worker (see `storage/queues/requirements.py`).
+Such a job is parked under a key that names the missing code, and waits for a newer worker (see
+`storage/queues/requirements.py`).
 
 A process does not import the code to see whether it has it, because a slow import would block its claims. It claims some of
 the jobs instead. If it cannot run them, it parks them again, and ignores their key for as long as another worker may have

@@ -181,9 +181,10 @@ TRACK_STARTED_JOBS = Statement(
     """
 )
 
-# For a scan in ascending id order (`operations/reporting/scan.py`): finds where the id range that begins at `start` must end to have
-# at most `rows` jobs from each table in `places`. Returns the first id after the range, or NULL if all remaining jobs fit.
-# Each subquery finds the first id that does not fit in one table. Such a scan never includes ready or running jobs.
+# For a scan in ascending id order (`operations/reporting/scan.py`): finds where the id range that begins at `start` must end
+# to have at most `rows` jobs from each table in `places`. Returns the first id after the range, or NULL if all remaining
+# jobs fit. Each subquery finds the first id that does not fit in one table. Such a scan never includes ready or running
+# jobs.
 END_OF_RANGE = Statement(
     sql="""
     SELECT least(

@@ -105,8 +105,8 @@ class Delivery:
     """
     One claim of a job by this process.
 
-    `runtime/execution/job_run.py` explains how this object relates to `Invocation`, `JobRun` and `Scope`. The fields are public,
-    so they keep their names and their order.
+    `runtime/execution/job_run.py` explains how this object relates to `Invocation`, `JobRun` and `Scope`. The fields are
+    public, so they keep their names and their order.
 
     The field `started` and the flags after it change while the job is held, and any thread of the worker may set them.
     The repr omits the job's arguments and errors, because error trackers send the repr of local variables along with a
@@ -153,8 +153,8 @@ class Delivery:
     ready_at: float | None = field(default=None, metadata=WITH_JOB)
     # The run has started, so a crash counts as an attempt. A suspect counts as started from its claim.
     started: bool = field(default=False, metadata=WITH_OUTCOME)
-    # The lease is lost, or was not renewed in time. This stays set after a late renewal, so ask `runtime/execution/aborting.py`
-    # whether the run can still store an outcome.
+    # The lease is lost, or was not renewed in time. This stays set after a late renewal, so ask
+    # `runtime/execution/aborting.py` whether the run can still store an outcome.
     superseded: bool = field(default=False, metadata=FLAG_TO_CHILD)
     # The job was cancelled through cancel() or by an operator. Public names call a cancellation "discard".
     discard: bool = field(default=False, metadata=FLAG_TO_CHILD | FLAG_TO_WORKER)

@@ -8,7 +8,7 @@ from django_pgbus.storage.queues.models import ClockTimestamp
 
 
 class Release(models.Model):
-    """What one version of the project's code declares, as `migrate` or a worker found it. See `storage/releases/known.py`."""
+    """What one version of the project's code declares, as `migrate` or a worker found it. See `known.py`."""
 
     fingerprint = models.CharField(primary_key=True, max_length=32)
     # A hash of what the discovered modules declare. It is equal for a release's `migrate` and its workers, whereas the

@@ -9,9 +9,17 @@ This calls the function for each item of the pickled list in the file, and print
 import json
 import pickle
 import sys
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 import django
+
+
+def storage_module(name):
+    """Import a module of `storage/`, whose folders lie at the package's root in 0.11.0."""
+    package = "django_pgbus.storage" if find_spec("django_pgbus.storage") else "django_pgbus"
+    return import_module(f"{package}.{name}")
 
 
 def write(job):
@@ -22,9 +30,9 @@ def write(job):
     """
     from django_pgbus import features
     from django_pgbus.compat import InvalidTask
-    from django_pgbus.storage.jobs.constraints import Constraints, FailureTask
     from django_pgbus.tasks.declarations import _terms
 
+    constraints = storage_module("jobs.constraints")
     declared, others = job
     kinds = {kind.option: kind for kind in features.collect("rules", "RULES")}
     try:
@@ -32,8 +40,10 @@ def write(job):
         for rule in rules:
             rule.validate()
         if others.get("on_failure"):
-            others = {**others, "on_failure": FailureTask(**others["on_failure"])}
-        stored = Constraints(rules=tuple(rule.bind("k", "n") for rule in rules if not rule.merges_calls), **others)
+            others = {**others, "on_failure": constraints.FailureTask(**others["on_failure"])}
+        stored = constraints.Constraints(
+            rules=tuple(rule.bind("k", "n") for rule in rules if not rule.merges_calls), **others
+        )
     except (KeyError, TypeError, InvalidTask):
         return None
     variants = [
@@ -46,9 +56,7 @@ def write(job):
 
 def read(text):
     """Return how a worker takes a job with this text: it leaves the job alone, fails it, or would write it back so."""
-    from django_pgbus.storage.jobs import constraints
-    from django_pgbus.storage.queues import requirements
-
+    constraints, requirements = storage_module("jobs.constraints"), storage_module("queues.requirements")
     document = json.loads(text)
     if isinstance(document, list) and not requirements.supported().issuperset(document[0]):
         return {"lacks_feature": True}

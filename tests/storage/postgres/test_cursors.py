@@ -62,27 +62,24 @@ def test_a_long_statement_is_not_parsed_by_the_driver(used):
 
 def test_the_drivers_query_cache_can_hold_every_statement_of_an_application():
     long = [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS]
-    assert (
-        long
-        == [
-            "django_pgbus.concurrency.shares_sql.HAND_OVER_IN_TURN",  # Only the completer's own connection sends these.
-            "django_pgbus.concurrency.sql.HAND_OVER",
-            "django_pgbus.contrib.celery.sql.CLAIM_AND_START",  # Only the consumer's dedicated connection sends it.
-            "django_pgbus.limits.admission_sql.ADMIT_AGAIN",  # Only an enqueue whose first try was not final sends these.
-            "django_pgbus.limits.admission_sql.ADMIT_AFTER_CANCEL",
-            "django_pgbus.limits.concurrency_stats_sql.KEYS",  # Only reports and operators' actions send it.
-            "django_pgbus.limits.newest.sql.JOBS_OF_KEYS",  # Only workers, `status` and a debounced job's cancel send it.
-            "django_pgbus.observability.sql.STARTABLE",  # Only the metric of demand sends it.
-            "django_pgbus.storage.queues.claim_sql.POLL_FOR_POOL",  # Only the consumer's dedicated connection sends it.
-            "django_pgbus.storage.queues.stats_sql.QUEUES",  # Only reports and metrics send it, and it reads thousands of rows.
-            "django_pgbus.operations.reporting.errors_sql.GROUPS",  # Only reports of errors send it, and it reads thousands of rows.
-            "django_pgbus.operations.reporting.holders_sql.STUCK_KEYS",  # Only reports send it, and it reads thousands of rows.
-            "django_pgbus.operations.reporting.keys_sql.SIMILAR_KEYS",  # Only operators' searches send it.
-            "django_pgbus.operations.reporting.scan_sql.CANDIDATES",  # Only searches send it, and it reads thousands of rows.
-            "django_pgbus.streams.claiming_sql.CLAIM",  # Only the stream loop's dedicated connection sends it.
-            "django_pgbus.streams.stats_sql.GROUPS",  # Only reports and metrics send it.
-        ]
-    )
+    assert [name.removeprefix("django_pgbus.") for name in long] == [
+        "concurrency.shares_sql.HAND_OVER_IN_TURN",  # Only the completer's own connection sends these.
+        "concurrency.sql.HAND_OVER",
+        "contrib.celery.sql.CLAIM_AND_START",  # Only the consumer's dedicated connection sends it.
+        "limits.admission_sql.ADMIT_AGAIN",  # Only an enqueue whose first try was not final sends these.
+        "limits.admission_sql.ADMIT_AFTER_CANCEL",
+        "limits.concurrency_stats_sql.KEYS",  # Only reports and operators' actions send it.
+        "limits.newest.sql.JOBS_OF_KEYS",  # Only workers, `status` and a debounced job's cancel send it.
+        "observability.sql.STARTABLE",  # Only the metric of demand sends it.
+        "operations.reporting.errors_sql.GROUPS",  # Only reports of errors send it, and it reads thousands of rows.
+        "operations.reporting.holders_sql.STUCK_KEYS",  # Only reports send it, and it reads thousands of rows.
+        "operations.reporting.keys_sql.SIMILAR_KEYS",  # Only operators' searches send it.
+        "operations.reporting.scan_sql.CANDIDATES",  # Only searches send it, and it reads thousands of rows.
+        "storage.queues.claim_sql.POLL_FOR_POOL",  # Only the consumer's dedicated connection sends it.
+        "storage.queues.stats_sql.QUEUES",  # Only reports and metrics send it, and it reads thousands of rows.
+        "streams.claiming_sql.CLAIM",  # Only the stream loop's dedicated connection sends it.
+        "streams.stats_sql.GROUPS",  # Only reports and metrics send it.
+    ]
 
 
 def test_no_literal_spans_the_lines_of_a_statement_that_is_sent_without_indentation():

@@ -3,7 +3,7 @@
 from app_0_9_0.scenario import pgbus
 
 from django_pgbus import models
-from django_pgbus.storage.formats.document import rerun_in
+from django_pgbus.formats.document import rerun_in
 
 from . import tasks
 

@@ -11,7 +11,7 @@ from django.db import connection
 
 from django_pgbus import cancel, concurrency, models, publish
 from django_pgbus.contrib.celery import canvases
-from django_pgbus.runtime.joblogs.reading import logs_of
+from django_pgbus.joblogs.reading import logs_of
 
 from . import tasks
 

@@ -11,7 +11,7 @@ from upgrade_app.tasks import echo
 
 from django_pgbus import cancel, models, pause_schedule, publish, schedule, workflows
 from django_pgbus.exceptions import InvalidSchedule, JobNotUnique
-from django_pgbus.storage.releases import call_shapes, known, task_modules
+from django_pgbus.releases import call_shapes, known, task_modules
 
 from . import tasks
 from .models import Row

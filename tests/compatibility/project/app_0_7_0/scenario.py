@@ -9,9 +9,9 @@ from django.test import override_settings
 from upgrade_app.tasks import echo
 
 from django_pgbus import Batch, cancel, models, uniqueness, workflows
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.limits.promoting import promote_parked
-from django_pgbus.storage.jobs import constraints, operations
-from django_pgbus.storage.queues import sweeps
+from django_pgbus.queues import sweeps
 from django_pgbus.streams import groups
 
 from . import tasks
