@@ -14,7 +14,6 @@ from typing import Final
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, connections
 
-from django_pgbus import features
 from django_pgbus.conf import database
 from django_pgbus.events import doctor as events_doctor
 from django_pgbus.operations.doctor import (
@@ -63,7 +62,6 @@ CHECKS: Final[dict[str, Check]] = {
     "schedules": schedules_doctor.check,
     "streams": streams.check,
     "brokers": brokers.check,
-    **dict(features.collect("doctor", "CHECKS")),  # Installed apps of pgbus may add their own.
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }
