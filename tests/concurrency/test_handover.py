@@ -21,6 +21,7 @@ from django_pgbus.storage.queues.leases import HeldDeliveries
 from django_pgbus.storage.queues.message import Level
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.handover import Handover
+from django_pgbus.worker.pools.prefetch import Prefetch
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.shutdown import ShutdownStage
@@ -132,8 +133,9 @@ def a_handover(*, busy=0, buffered=0):
     """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
     group = QueueGroup(a_plan().queue_groups[0], mock.create_autospec(Executor), *[mock.Mock()] * 3, "test")
     group.threads = SimpleNamespace(jobs_taken=0, busy=busy, buffered=buffered, jobs_without_thread=buffered)
-    group._measured, group._average_run_seconds = True, 0.01
-    group.set_levels({Level("default", 0): False})
+    group.prefetch = Prefetch(group.spec, group.threads)
+    group.prefetch.after_run(0.01)
+    group.claim_order.set_levels({Level("default", 0): False})
     group.put = mock.create_autospec(group.put)
     held = HeldDeliveries()
     shared = {"worker": uuid.uuid4(), "held": held, "reporter": Reporter(None, held), "stop_run": lambda job: None}

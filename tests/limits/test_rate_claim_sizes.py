@@ -49,7 +49,7 @@ def prefetching(worker, monkeypatch):
     monkeypatch.setattr(rate_pacer.switch_interval, "shorten", lambda user, wanted: None)
     monkeypatch.setattr(w.group, "overtakable", lambda: (None, 0))
     monkeypatch.setattr(w.group, "free_threads", lambda: THREADS)
-    monkeypatch.setattr(w.group, "buffer_size", lambda: JOBS)
+    monkeypatch.setattr(w.group.prefetch, "buffer_size", lambda: JOBS)
     return w
 
 

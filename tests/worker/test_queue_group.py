@@ -9,9 +9,10 @@ import pytest
 
 from django_pgbus.runtime.execution.runnable import Runnable
 from django_pgbus.storage.queues.leases import HeldDeliveries
-from django_pgbus.worker.config import parse_queues
-from django_pgbus.worker.pools import queue_group as queue_group_module
-from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
+from django_pgbus.worker.config import QueueGroupSpec, parse_queues
+from django_pgbus.worker.pools import prefetch
+from django_pgbus.worker.pools.prefetch import BUFFER_STALE_SECONDS, Prefetch
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.pools.throttle import Throttle
 from django_pgbus.worker.recycling import JobBudget
 from tests.support.factories import DeliveryFactory
@@ -48,17 +49,21 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
-    monkeypatch.setattr(queue_group_module, "time", clock)
+    monkeypatch.setattr(prefetch, "time", clock)
     return clock
+
+
+def stuck_group(declared: QueueGroupSpec) -> Any:
+    group: Any = QueueGroup(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
+    group.threads = Stuck()
+    group.prefetch = Prefetch(declared, group.threads)
+    group.prefetch.after_run(0.001)
+    return group
 
 
 @pytest.fixture
 def group(clock: Clock) -> Any:
-    (declared,) = a_plan("default").queue_groups
-    group: Any = QueueGroup(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
-    group.threads = Stuck()
-    group._measured, group._average_run_seconds = True, 0.001
-    return group
+    return stuck_group(*a_plan("default").queue_groups)
 
 
 def fill(group: Any) -> int:
@@ -73,7 +78,7 @@ def test_stale_jobs_are_not_claimed_again_until_a_thread_is_free(group: Any, clo
     assert fill(group)
     for _ in range(1000):
         clock.now += seconds_per_round
-        group.take_stale()
+        group.prefetch.take_stale()
         assert not fill(group)
     assert not group.threads.buffered
     group.threads.busy -= 1
@@ -85,7 +90,7 @@ def test_stale_jobs_are_not_claimed_again_until_a_thread_is_free(group: Any, clo
 def test_a_group_claims_ahead_again_if_only_async_jobs_follow_the_stale_ones(group: Any, clock: Clock) -> None:
     fill(group)
     clock.now += BUFFER_STALE_SECONDS * 1.1
-    assert group.take_stale()
+    assert group.prefetch.take_stale()
     group.threads.busy = 0
     is_async = mock.patch(
         "django_pgbus.worker.pools.queue_group.runnable_if_loaded",
@@ -96,8 +101,8 @@ def test_a_group_claims_ahead_again_if_only_async_jobs_follow_the_stale_ones(gro
     assert group.capacity() > group.spec.threads
 
 
-def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_place(group: Any) -> None:
-    (group.spec,) = parse_queues("default: 1", threads=4)
+def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_place() -> None:
+    group = stuck_group(*parse_queues("default: 1", threads=4))
     group.threads.busy = 0
     assert (fill(group), fill(group)) == (1, 0)
 
@@ -105,12 +110,12 @@ def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_p
 def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) -> None:
     assert fill(group)
     clock.now += BUFFER_STALE_SECONDS
-    assert group.take_stale()
+    assert group.prefetch.take_stale()
     group.put([DeliveryFactory()])
     clock.now += BUFFER_STALE_SECONDS * 0.9
-    assert group.take_stale() == []
+    assert group.prefetch.take_stale() == []
     clock.now += BUFFER_STALE_SECONDS * 0.2
-    assert len(group.take_stale()) == 1
+    assert len(group.prefetch.take_stale()) == 1
 
 
 @pytest.mark.parametrize(("has_children", "capacity"), [(True, 2), (False, 0)])

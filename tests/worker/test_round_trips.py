@@ -131,7 +131,7 @@ def wait_for(count):
 )
 def test_a_job_on_an_idle_worker(job, most, monkeypatch):
     # On a busy machine, a slow first job would turn prefetching off. Each claim then fills the worker, so another follows.
-    monkeypatch.setattr("django_pgbus.worker.pools.queue_group.BUFFER_SECONDS", 3600.0)
+    monkeypatch.setattr("django_pgbus.worker.pools.prefetch.BUFFER_SECONDS", 3600.0)
     most += job is transactional and connection.features.uses_server_side_binding
     with a_worker(threads=1, poll=5.0):
         for count in range(1, JOBS + 1):

@@ -99,7 +99,7 @@ def test_either_pool_claims_an_unknown_task_until_it_is_known(pools):
     fill("new", 6)
     w = pools()
     assert (tasks_in(w.thread), tasks_in(w.child)) == (["new"] * 2, ["new"] * 2)
-    w.thread.needs_child["new"] = True
+    w.thread.pool_choice.needs_child_by_task["new"] = True
     w.thread.size = w.child.size = 3
     w.settle()
     assert (len(w.thread.buffer), len(w.child.buffer)) == (2, 3)

@@ -51,7 +51,7 @@ class KnownLevels:
         """Store the levels to claim from, and requeue the unstarted jobs of those that are paused."""
         self.known = is_paused_by_level
         for group in self._groups:
-            group.set_levels(is_paused_by_level)
+            group.claim_order.set_levels(is_paused_by_level)
 
         # Requeue last, because that may fail. The consumer's next round then requeues the jobs that are left.
         self._requeue_paused({level.queue for level, is_paused in is_paused_by_level.items() if is_paused})

@@ -19,7 +19,8 @@ from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.limits.rate.tokens import clock
 from django_pgbus.storage.queues.message import Level
-from django_pgbus.worker.pools.queue_group import BUFFER_SECONDS, QueueGroup
+from django_pgbus.worker.pools.prefetch import BUFFER_SECONDS
+from django_pgbus.worker.pools.queue_group import QueueGroup
 
 CAPACITY_CHECK_INTERVAL_SECONDS: Final = 0.01
 CLAIMABLE_NOW: Final = 0  # what `Backlog.next_due()` returns in place of a time if a job can be claimed at once
@@ -41,7 +42,7 @@ class RatePacer:
         on_capacity: wakes the consumer to claim again.
         """
         self._reserved = reserved
-        self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
+        self._backlogs = {group: Backlog(group.spec.rank, group.claim_order.lead, group.accepts) for group in groups}
         # `choose()` compares these job ids with the next ones, to detect ready jobs that are stuck.
         self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())
@@ -55,11 +56,13 @@ class RatePacer:
 
         for group, backlog in self._backlogs.items():
             # A group that expects a rate-limited job limits its prefetching, so that ordinary jobs do not delay that job.
-            group.expects_rate_limited_job = backlog.next_due() < time.monotonic() + PREPARE_BEFORE_CLAIMABLE_SECONDS
+            group.prefetch.expects_rate_limited_job = (
+                backlog.next_due() < time.monotonic() + PREPARE_BEFORE_CLAIMABLE_SECONDS
+            )
 
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
         expects_start = bool(self.paced.shared_tokens) or any(
-            group.expects_rate_limited_job for group in self._backlogs
+            group.prefetch.expects_rate_limited_job for group in self._backlogs
         )
         switch_interval.shorten(self, wanted=expects_start)
 
@@ -158,7 +161,7 @@ class RatePacer:
             return limit
 
         lifetime = min(head.token_lifetime for head in heads)
-        starts_per_second = min(group.buffer_size() / BUFFER_SECONDS, MAX_STARTS_PER_SECOND)
+        starts_per_second = min(group.prefetch.buffer_size() / BUFFER_SECONDS, MAX_STARTS_PER_SECOND)
         jobs_in_time = max(1, group.free_threads()) + starts_per_second * lifetime
 
         due_by_end_of_claim = self.paced.count_held(group, due_by=time.monotonic() + clock.lead)

@@ -2,6 +2,7 @@
 Where jobs run: threads for sync tasks, one event loop for async ones, and the children of the process pool.
 
 Start with `queue_group.py`. A queue group receives the claimed jobs, and passes each to `threads.py` or `coroutines.py`.
+`claim_order.py` and `prefetch.py` decide which jobs it claims, and how many.
 `throttle.py` limits all the groups of a process together.
 
 The process pool adds two kinds of process:

@@ -37,10 +37,9 @@ class SerialGroup(ChildGroup):
         """
         Note whether the job's task needs the child. Always return False, because there is no sibling to pass it to.
 
-        `execute()` sends the jobs of `_own_tasks` to the child, and runs the others in this thread.
+        `execute()` sends the jobs of `pool_choice.own_tasks` to the child, and runs the others in this thread.
         """
         with contextlib.suppress(BaseException):  # `Executor.prepare` meets the same error, and fails the job with it.
-            runnable = load(delivery)
-            if self._needs_child(runnable):
-                self._own_tasks.add(delivery.task)
+            if self.pool_choice.needs_child(load(delivery)):
+                self.pool_choice.own_tasks.add(delivery.task)
         return False

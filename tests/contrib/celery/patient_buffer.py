@@ -1,5 +1,5 @@
 """A worker that imports this module fills and keeps its buffers, however slow its jobs or the machine are."""
 
-from django_pgbus.worker.pools import queue_group
+from django_pgbus.worker.pools import prefetch
 
-queue_group.BUFFER_SECONDS = queue_group.BUFFER_STALE_SECONDS = 3600.0
+prefetch.BUFFER_SECONDS = prefetch.BUFFER_STALE_SECONDS = 3600.0

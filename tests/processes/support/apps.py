@@ -22,9 +22,9 @@ class ProcessesConfig(AppConfig):
 
             sweeps.SWEEPS = tuple(sweep._replace(interval=settings.SWEEP_EVERY) for sweep in sweeps.SWEEPS)
         if getattr(settings, "KEEPS_BUFFER", None):
-            from django_pgbus.worker.pools import queue_group
+            from django_pgbus.worker.pools import prefetch
 
-            queue_group.BUFFER_SECONDS = queue_group.BUFFER_STALE_SECONDS = 600.0
+            prefetch.BUFFER_SECONDS = prefetch.BUFFER_STALE_SECONDS = 600.0
         if getattr(settings, "LOGS_DRAIN", None):
             from django_pgbus.streams.consuming.loop import StreamLoop  # It is the last loop that a process drains.
 
