@@ -30,13 +30,14 @@ def lint(folder: Path) -> tuple[int, str]:
 def test_imports_point_downward():
     code, report = lint(ROOT)
     assert code == 0, report
-    assert "4 kept, 0 broken" in report
+    assert "9 kept, 0 broken" in report
 
 
 def test_the_contracts_list_every_feature():
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
     (engine,) = (contract for contract in contracts if contract["id"] == "engine")
-    assert engine["forbidden_modules"] == [f"django_pgbus.{feature}" for feature in FEATURES]
+    with_own_contract = {"limits.breakers", "tasks.failure_tasks"}
+    assert engine["forbidden_modules"] == [f"django_pgbus.{name}" for name in FEATURES if name not in with_own_contract]
 
     (worker,) = (contract for contract in contracts if contract["id"] == "worker")
     optional_features = set(FEATURES) - {"limits", "events", "streams"}
@@ -45,7 +46,7 @@ def test_the_contracts_list_every_feature():
 
 # (file, added line, part of the report)
 VIOLATIONS = [
-    ("storage/queues/queue.py", "import django_pgbus.worker", "queues is not allowed to import django_pgbus.worker"),
+    ("storage/queues/queue.py", "import django_pgbus.worker", "storage is not allowed to import django_pgbus.worker"),
     ("conf.py", "import django_pgbus.exceptions", "conf is not allowed to import django_pgbus.exceptions"),
     ("services/__init__.py", "", "not listed as layers: - django_pgbus.services"),
     (
@@ -55,9 +56,34 @@ VIOLATIONS = [
     ),
     ("events/topics.py", "import django_pgbus.streams", "events is not allowed to import django_pgbus.streams"),
     (
-        "progress/store.py",
+        "runtime/progress/store.py",
         "import django_pgbus.operations.doctor.checklist",
-        "progress is not allowed to import django_pgbus.operations.doctor",
+        "runtime is not allowed to import django_pgbus.operations",
+    ),
+    (
+        "storage/postgres/values.py",
+        "import django_pgbus.storage.formats",
+        "postgres is not allowed to import django_pgbus.storage.formats",
+    ),
+    (
+        "runtime/patches.py",
+        "import django_pgbus.runtime.log",
+        "patches is not allowed to import django_pgbus.runtime.log",
+    ),
+    (
+        "operations/reporting/keys.py",
+        "import django_pgbus.operations.actions",
+        "reporting is not allowed to import django_pgbus.operations.actions",
+    ),
+    (
+        "tasks/lookup.py",
+        "import django_pgbus.tasks.failure_tasks.hooks",
+        "lookup is not allowed to import django_pgbus.tasks.failure_tasks",
+    ),
+    (
+        "limits/parking.py",
+        "import django_pgbus.limits.breakers.state",
+        "parking is not allowed to import django_pgbus.limits.breakers",
     ),
     ("worker/run.py", "import django_pgbus.batches.batch", "worker is not allowed to import django_pgbus.batches"),
     (
@@ -83,5 +109,5 @@ def test_each_kind_of_violation_is_detected(tmp_path):
             out.write(f"\n{line}\n")
     code, report = lint(tmp_path)
     assert code == 1
-    assert "0 kept, 4 broken" in report
+    assert "0 kept, 9 broken" in report
     assert [complaint for _, _, complaint in VIOLATIONS if complaint not in report] == []

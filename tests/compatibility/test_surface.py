@@ -118,7 +118,7 @@ def test_the_recorder_refuses_to_drop_a_name_of_stored_data(record):
 
 
 def test_the_manual_documents_the_fields_of_a_delivery_that_receivers_may_read():
-    manual, delivery = read_manual(ROOT), "python django_pgbus.storage.queues.message.Delivery"
+    manual, delivery = read_manual(ROOT), "python django_pgbus.Delivery"
     for field in ("id", "task", "backend", "queue", "priority", "attempts", "enqueued_at", "batch", "event", "topic"):
         assert is_documented(f"{delivery}.{field}", manual)
     assert not is_documented(f"{delivery}.rate_token", manual)

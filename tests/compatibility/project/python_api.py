@@ -45,9 +45,11 @@ NAMES = {
     ".uniqueness.keys": "discard_lock",
 }
 # Users receive instances of these classes and never create them, so their constructors may change.
-RECEIVED = {".queues.message": "Delivery", ".tasks.tracing": "Running Sending"}
+RECEIVED = {"": "Delivery", ".tasks.tracing": "Running Sending"}
 # Stored errors and workflow steps can name these classes, as well as those in `django_pgbus.exceptions`.
 STORED_EXCEPTIONS = {".management.cli.base": "UsageError"}  # raised in a task that calls the `pgbus` command
+# A pickled task or result names these.
+PICKLED = {".tasks.task": "_unpickle_task", ".tasks.masking": "MaskedTaskResult"}
 # The package enqueues jobs of these tasks itself.
 STORED_TASKS = {
     ".brokers.inbox.redrive": "receive_again",
@@ -64,16 +66,20 @@ def describe():
     exported = {module: " ".join(import_module(f"django_pgbus{module}").__all__) for module in MODULES_WITH_ALL}
     for path, _ in resolve(exported):
         yield f"python {path}", ["in-__all__"]
+    received = dict(resolve(RECEIVED))
     for path, value in (*resolve(exported), *resolve(NAMES)):
+        if path in received:
+            continue
         if inspect.isclass(value):
             yield from constructor(path, value)
             yield from members(path, value)
         else:
             yield from function(path, value)
-    for path, value in resolve(RECEIVED):
+    for path, value in received.items():
         yield from members(path, value)
     yield from ((f"python {path}", ["class"]) for path, _ in resolve(NAMED_IN_SETTINGS))
     yield from ((f"stored-exception {path}", []) for path, _ in resolve(STORED_EXCEPTIONS))
+    yield from ((f"stored-pickle {path}", [f"module={value.__module__}"]) for path, value in resolve(PICKLED))
     for path, task in resolve(STORED_TASKS):
         yield f"stored-task {path}", [f"stored-as={task.module_path}"]
         yield from ((name.replace("python", "stored-task", 1), facts) for name, facts in function(path, task.func))
