@@ -1,17 +1,15 @@
-"""The Events page, event copies in the job lists, their actions and their permissions."""
+"""The Events page: recent and pending events, claims, and unhandled topics."""
 
 from __future__ import annotations
 
 import re
 import uuid
 from datetime import timedelta
-from html import unescape
 from itertools import product
 from math import inf
 from typing import Any
 
 import pytest
-from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
@@ -20,7 +18,6 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from django_pgbus import publish
-from django_pgbus.admin.events import UNBIND
 from django_pgbus.admin.jobs.labels import SKIP_REASON_BY_NOTE
 from django_pgbus.events import stats, stats_sql
 from django_pgbus.events.text_ids import id_from_text
@@ -30,15 +27,28 @@ from django_pgbus.storage.formats.document import with_external_id
 from django_pgbus.storage.jobs import recover
 from django_pgbus.storage.postgres import Statement
 from django_pgbus.storage.queues.stats import Count
-from django_pgbus.storage.releases.needs import Need
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
+from tests.admin.event_pages import (
+    COPIES,
+    LISTS,
+    PAGE,
+    RECEIPT,
+    SECRET,
+    UP_SINCE,
+    a_copy_everywhere,
+    jobs,
+    long_up,  # noqa: F401  (an autouse fixture)
+    nothing_declared,  # noqa: F401  (an autouse fixture)
+    page,
+    shown,
+    text,
+)
 from tests.admin.hostile import SHORT
-from tests.admin.job_lists import decide, found, states, told
+from tests.admin.job_lists import found, states
 from tests.events import sample_handlers
-from tests.events.sample_handlers import ONCE
-from tests.support import rows, stored
+from tests.support import rows
 from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
@@ -52,68 +62,13 @@ from tests.support.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
-from tests.support.locks_page import logged, open_confirmation, post_confirmation
-from tests.support.markup import EVIL, harmless, listed_ids, outcomes
+from tests.support.markup import EVIL, harmless, listed_ids
 from tests.support.queueing import complete
 from tests.support.scale.measure import visit
 from tests.support.scale.pages import Page
 from tests.support.texts import replaced
 
 pytestmark = pytest.mark.django_db
-PAGE = "admin:pgbus_subscription_changelist"
-RECEIPT = "tests.admin.handlers.receipt"
-SECRET = "tok_live_31337"
-UP_SINCE = "pg_postmaster_start_time()"
-LISTS = ("message", "delayed", "archived", "deadletter")
-COPIES = ("view_message", "view_delayed", "view_deadletter", "view_archived")
-
-
-@pytest.fixture(autouse=True)
-def nothing_declared() -> None:
-    """Begin without the subscriptions that `post_migrate` may have written of what is loaded."""
-    Subscription.objects.all().delete()
-
-
-@pytest.fixture(autouse=True)
-def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the server seem to have been up for long: right after its start no claim counts as silent."""
-    assert UP_SINCE in stats_sql.CLAIMS.sql
-    for name, statement in list(vars(stats_sql).items()):
-        if isinstance(statement, Statement) and UP_SINCE in statement.sql:
-            longer = statement.sql.replace(UP_SINCE, "(statement_timestamp() - interval '1 day')")
-            monkeypatch.setattr(stats_sql, name, Statement(sql=longer))
-
-
-def shown(client: Client, **query: Any) -> Any:
-    response = client.get(reverse(PAGE, query=query))
-    assert response.status_code == 200
-    return response.context
-
-
-def text(client: Client, **query: Any) -> str:
-    return unescape(" ".join(client.get(reverse(PAGE, query=query)).content.decode().split()))
-
-
-def jobs(section: Any) -> list[int]:
-    return [int(row["job"]) for row in section["rows"]]
-
-
-def page(client: Client, job: Any) -> str:
-    response = client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))
-    assert response.status_code == 200
-    return unescape(response.content.decode())
-
-
-def a_copy_everywhere(**fields: Any) -> dict[str, Any]:
-    """Return one event's copy in each place."""
-    event = rows.event(event_id=uuid.uuid4(), **fields)
-    return {
-        "ready": MessageFactory(**event),
-        "running": RunningMessageFactory(**event),
-        "delayed": DelayedFactory(**event),
-        "dead": DeadLetterFactory(**event),
-        "done": ArchivedFactory(**event, result=None),
-    }
 
 
 def recent(client: Client) -> list[str]:
@@ -535,160 +490,6 @@ def test_a_redelivered_copy_waits_until_the_lease_of_the_existing_claim_ends(adm
     assert states(admin_client, "delayed") == {running.id: "waiting for an earlier delivery"}
 
 
-# --- subscriptions ------------------------------------------------------------------------------------
-
-
-def test_subscriptions_say_whether_a_living_worker_drains_their_queue(admin_client: Client) -> None:
-    WorkerFactory(queues="*: 10; @events: 2")
-    WorkerFactory(queues="@silent", beat_at=rows.now() - timedelta(minutes=5))
-    QueueStateFactory(queue="@paused", paused_at=rows.now(), paused_by="anna")
-    for name in ("@events", "@paused", "@silent"):
-        SubscriptionFactory(pattern=f"orders.{name[1:]}", queue=name)
-    found = {row["queue"]: row["serving"]["state"] for row in shown(admin_client)["subscriptions"]["rows"]}
-    assert found == {"@events": "served", "@paused": "paused", "@silent": "no worker"}
-
-
-def a_worker_of(release: str, **options: Any) -> Any:
-    stored.store(release, migrates=False, **options)
-    return WorkerFactory(queues="@events: 2", release=release)
-
-
-def subscription_states(client: Client) -> dict[str, str]:
-    return {row["pattern"]: row["serving"]["state"] for row in shown(client)["subscriptions"]["rows"]}
-
-
-def park_for_code(need: Need, number: int) -> list[int]:
-    key = need.key("@events")
-    parked_jobs = [
-        BlockedExecutionFactory(key=key, waits_for="feature", **rows.event(task=need.name)) for _ in range(number)
-    ]
-    return [job.pk for job in parked_jobs]
-
-
-def test_a_handler_is_served_only_while_a_running_worker_has_it(admin_client: Client) -> None:
-    SubscriptionFactory(pattern="old", handler="keeper")
-    SubscriptionFactory(pattern="new", handler="newcomer")
-    a_worker_of("old", handler=stored.declared("keeper"))
-    new_worker = a_worker_of("new", handler=stored.declared("keeper") | stored.declared("newcomer"))
-    assert subscription_states(admin_client) == {"old": "served", "new": "served"}
-
-    new_worker.delete()
-    assert subscription_states(admin_client) == {"old": "served", "new": "no worker has the handler"}
-
-
-def test_a_worker_has_the_aliases_of_its_handlers_and_those_that_only_its_migrate_imports(admin_client: Client) -> None:
-    SubscriptionFactory(pattern="renamed", handler="old_name")
-    SubscriptionFactory(pattern="lazy", handler=rows.HANDLER)
-    stored.migrate("migrate", core="same", handler=stored.declared(rows.HANDLER))
-    a_worker_of("worker", core="same", handler=stored.declared("new_name", aliases=["old_name"]))
-    assert subscription_states(admin_client) == {"renamed": "served", "lazy": "served"}
-
-
-def test_a_subscription_counts_and_links_to_the_jobs_that_wait_for_its_handler(
-    admin_client: Client, login: Login
-) -> None:
-    WorkerFactory(queues="@events: 2")
-    SubscriptionFactory(handler="newcomer")
-    waiting_ids = park_for_code(Need("handler", "newcomer"), 3)
-    other_ids = park_for_code(Need("handler", "newcomer-too"), 1)
-    BlockedExecutionFactory(key=Need("task", rows.TASK).key("default"), waits_for="feature")
-
-    context = shown(admin_client)
-    (row,) = context["subscriptions"]["rows"]
-    assert row["serving"]["state"] == "waiting for new code"
-    assert row["waiting"].startswith("3 ")
-    assert sorted(listed_ids(admin_client, row["waiting_url"])) == waiting_ids
-    assert "Cancel all" in admin_client.get(row["waiting_url"]).text
-    (card,) = [card for card in context["cards"] if card["label"] == "waiting for new code"]
-    assert card["number"] == "4"
-    assert sorted(listed_ids(admin_client, card["url"])) == waiting_ids + other_ids
-
-    (row,) = shown(login("view_subscription"))["subscriptions"]["rows"]
-    assert row["waiting_url"] == ""
-
-
-def test_jobs_that_wait_for_a_new_pattern_leave_the_handlers_other_patterns_served(admin_client: Client) -> None:
-    WorkerFactory(queues="@events: 2")
-    SubscriptionFactory(pattern="orders.*")
-    SubscriptionFactory(pattern="refunds.*")
-    park_for_code(Need("handler", rows.HANDLER, "refunds.paid"), 1)
-    assert subscription_states(admin_client) == {"orders.*": "served", "refunds.*": "waiting for new code"}
-
-
-def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: Client) -> None:
-    SubscriptionFactory(pattern="orders.paid", queue="@mail")
-    SubscriptionFactory(pattern="orders.#", queue="@events")
-    index = reverse("admin:app_list", args=["pgbus"])
-
-    def unserved() -> list[str]:
-        warnings = admin_client.get(index).context["warnings"]
-        return [one["subject"] for one in warnings if one["code"] == "unserved_subscriptions"]
-
-    assert unserved() == [], "that no worker runs is said already"
-    WorkerFactory(queues="@events: 5")
-    assert unserved() == ["@mail"]
-    WorkerFactory(queues="*, @*: 5")
-    assert unserved() == []
-
-
-def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> None:
-    SubscriptionFactory(pattern="orders.*")
-    SubscriptionFactory(pattern="orders.#")
-    url = shown(admin_client)["subscriptions"]["rows"][0]["unbind_url"]
-    asked = open_confirmation(admin_client, url)
-    told_before = unescape(asked.content.decode())
-    assert "Unbind tests.admin.handlers.audit from orders.#?" in told_before
-    assert asked.context["warning"] in told_before
-    assert Subscription.objects.count() == 2, "GET changes nothing"
-    assert outcomes(post_confirmation(admin_client, url, asked)) == [("success", None)]
-    assert [row.pattern for row in Subscription.objects.all()] == ["orders.*"]
-    assert [(model, text) for model, _, text in logged()] == [("subscription", "Unbound from orders.#.")]
-    again = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(again) == [UNBIND.not_found_message]
-    assert len(logged()) == 1
-
-
-def test_unbinding_a_handler_that_no_code_has_says_what_becomes_of_its_jobs(admin_client: Client, capsys: Any) -> None:
-    def warning(handler: str) -> str:
-        url = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
-        return str(open_confirmation(admin_client, url).context["warning"])
-
-    for handler in (rows.HANDLER, rows.GONE_HANDLER):
-        SubscriptionFactory(pattern="#", handler=handler)
-    assert "dead letters" not in warning(rows.HANDLER)
-    assert "dead letters" in warning(rows.GONE_HANDLER)
-
-    worker = WorkerFactory()  # It has recorded no release, so it may have any handler.
-    assert "dead letters" not in warning(rows.GONE_HANDLER)
-    worker.delete()
-    call_command("pgbus_subscriptions", "--unbind", rows.GONE_HANDLER)
-    assert f"pgbus cancel --task {rows.GONE_HANDLER}" in capsys.readouterr().err
-
-
-def test_unbinding_one_pattern_of_a_removed_handler_names_those_that_stay(admin_client: Client, capsys: Any) -> None:
-    for pattern in ("a.*", "b.*", "c.*"):
-        SubscriptionFactory(pattern=pattern, handler=rows.GONE_HANDLER)
-    SubscriptionFactory(pattern="other.*")
-    call_command("pgbus_subscriptions", "--unbind", rows.GONE_HANDLER, "--pattern", "a.*")
-    assert "stays subscribed to “b.*”, “c.*”, so" in capsys.readouterr().err
-
-    url = shown(admin_client, q="b.*")["subscriptions"]["rows"][0]["unbind_url"]
-    assert "stays subscribed to “c.*”, so" in open_confirmation(admin_client, url).context["warning"]
-    done = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert "stays subscribed to “c.*”." in told(done)[0]
-    assert done.context["search"] == "b.*"
-
-    url = shown(admin_client, q="c.*")["subscriptions"]["rows"][0]["unbind_url"]
-    assert "create no jobs" in open_confirmation(admin_client, url).context["warning"]
-
-
-def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) -> None:
-    for handler in ("", "no.such", "a\x00b"):
-        path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
-        response = admin_client.get(path, follow=True)
-        assert told(response) == [UNBIND.not_found_message]
-
-
 # --- what nobody handles, and what was skipped --------------------------------------------------------
 
 
@@ -722,171 +523,6 @@ def test_without_any_event_the_page_says_so(admin_client: Client) -> None:
         "Every event had at least one handler.",
     ):
         assert sentence in said
-
-
-# --- what a copy carries ------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    "make", [MessageFactory, RunningMessageFactory, DelayedFactory, ArchivedFactory, DeadLetterFactory]
-)
-def test_a_copy_is_shown_as_an_event_with_sensitive_keys_masked(make: Any, admin_client: Client) -> None:
-    body = {"order_id": 1043, "token": SECRET, "lines": [{"token": [SECRET], "sku": "LP-17"}]}
-    error = rows.error(traceback=f"ValueError: bad token {SECRET!r}")
-    headers = {"correlation_id": "abc-1", "token": SECRET}
-    job = make(**rows.event(body, headers, task=RECEIPT, topic="orders.paid", errors=[error]))
-    said = page(admin_client, job)
-    for text in ("orders.paid", str(job.event_id), RECEIPT, '"order_id": 1043', '"sku": "LP-17"', "abc-1", MASK):
-        assert text in said
-    for text in (SECRET, "field-arguments", "field-result_text", "cannot be imported here"):
-        assert text not in said
-
-
-@pytest.mark.parametrize("task", [rows.GONE_HANDLER, rows.TASK, "", "tests.admin.exits.on_import"])
-def test_every_value_is_masked_for_a_missing_handler(task: str, admin_client: Client) -> None:
-    headers = {"correlation_id": "abc-1", "tenant": SECRET}
-    job = MessageFactory(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
-    said = page(admin_client, job)
-    assert "cannot be imported here" in said
-    assert "its values are hidden" in said
-    assert f"<pre>{MASK}</pre>" in said
-    for text in (SECRET, "1999", "cents", "abc-1"):
-        assert text not in said
-
-
-@pytest.mark.parametrize("task", [rows.HANDLER, RECEIPT, rows.GONE_HANDLER])
-@pytest.mark.parametrize(
-    "stored",
-    ["[1, 2]", '"text"', "{}", "null", '{"payload": 1}', "[" * 900 + "]" * 900, '{"args": ["a"], "kwargs": {}}'],
-)
-def test_rows_written_by_hand_break_no_page(stored: str, task: str, admin_client: Client) -> None:
-    said = page(admin_client, MessageFactory(**{**rows.event(task=task), "payload": stored}))
-    if task != rows.HANDLER:
-        assert MASK in said
-
-
-@pytest.mark.parametrize("lacking", ["topic", "event_id"])
-def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, admin_client: Client) -> None:
-    event = uuid.uuid4()
-    made = [
-        make(**{**rows.event(event_id=event, constraints=constraints), lacking: None})
-        for make in (MessageFactory, RunningMessageFactory, DelayedFactory, DeadLetterFactory)
-        for constraints in ('{"idempotent": true}', None)
-    ]
-    made.append(ArchivedFactory(**{**rows.event(event_id=event), lacking: None}))
-    listed = len(made) if lacking == "topic" else 0
-    for query in ({}, {"q": rows.HANDLER}, {"q": "orders"}, {"q": str(event)}):
-        context = shown(admin_client, **query)
-        sections = [context[name] for name in ("pending", "dead", "recent", "processed", "copies") if context.get(name)]
-        found = 0 if query == {"q": "orders"} else listed
-        assert sum(len(section["rows"]) for section in sections) == found, query
-        assert text(admin_client, **query).count("without a topic") == found
-    for job in made:
-        said = page(admin_client, job)
-        assert ("without a topic" in said) == (lacking == "topic")
-        assert '"order_id": 17' in said  # of the payload, which is no task's arguments
-    for name in LISTS:
-        for query in ({}, {"kind": "events"}, {"event": str(event)}, {"q": "audit"}):
-            assert (
-                admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query), follow=True).status_code == 200
-            )
-    listing = admin_client.get(reverse("admin:pgbus_message_changelist")).content.decode()
-    assert listing.count(">without a topic<") == (8 if listed else 0)
-
-
-def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) -> None:
-    assert "duplicates are skipped" not in page(admin_client, MessageFactory(**rows.event()))
-    once = MessageFactory(**rows.event(constraints='{"idempotent": true}'))
-    assert "duplicates are skipped" in page(admin_client, once)
-
-
-# --- decisions ----------------------------------------------------------------------------------------
-
-
-def test_a_dead_event_is_redriven_with_its_id_kept(admin_client: Client) -> None:
-    letter = DeadLetterFactory(**rows.event())
-    (row,) = shown(admin_client)["dead"]["rows"]
-    assert [str(one["label"]) for one in row["decisions"]] == ["Retry", "Cancel"]
-    response = admin_client.post(row["decisions"][0]["url"], {"post": "yes"}, follow=True)
-    assert told(response) == ["1 job was queued for a retry."]
-    job = Message.objects.get(pk=letter.pk)
-    assert (job.event_id, job.topic, job.attempts) == (letter.event_id, letter.topic, 0)
-    assert logged() == [("deadletter", str(letter.pk), "Retried.")]
-
-
-@pytest.mark.parametrize("make", [MessageFactory, DelayedFactory, DeadLetterFactory])
-def test_discarding_a_copy_leaves_the_other_copies(make: Any, admin_client: Client) -> None:
-    job = make(**rows.event())
-    other = MessageFactory(**rows.event(event_id=job.event_id, task=RECEIPT))
-    decide(admin_client, job, "discard")
-    archived = Archived.objects.get(pk=job.pk)
-    assert (archived.outcome, archived.event_id) == ("discarded", job.event_id)
-    assert Message.objects.filter(pk=other.pk).exists()
-    assert logged() == [(job._meta.model_name, str(job.pk), "Cancelled.")]
-
-
-def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:
-    a_copy_everywhere()
-    SubscriptionFactory()
-    address = reverse(PAGE)
-    reader = login("view_subscription", "view_processedevent", *COPIES)
-    said = reader.get(address).content.decode()
-    assert "/change/" in said
-    for decision in ("/unbind/", "/redrive/", "/discard/"):
-        assert decision not in said
-    decider = login("view_subscription", *COPIES, "discard_job", "redrive_dead_letter", username="decider")
-    said = decider.get(address).content.decode()
-    assert "/redrive/" in said
-    assert said.count("/discard/") == 3  # ready, running and delayed
-    assert "/unbind/" not in said
-
-
-def test_a_copy_that_waits_for_newer_code_is_listed_for_those_who_may_view_parked_jobs(login: Login) -> None:
-    job = BlockedExecutionFactory(key=Need("handler", rows.HANDLER).key("@events"), waits_for="feature", **rows.event())
-    address = reverse("admin:pgbus_blockedexecution_change", args=[job.pk])
-    reader = login("view_subscription", *COPIES)
-    operator = login("view_subscription", *COPIES, "view_blockedexecution", username="operator")
-    for search in ("", str(job.event_id)):
-        assert address in operator.get(reverse(PAGE), {"q": search}).content.decode()
-        assert address not in reader.get(reverse(PAGE), {"q": search}).content.decode()
-
-
-def test_parked_tasks_do_not_hide_a_parked_copy(login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.events.stats.MAX_SEARCHED_ROWS", 2)
-    BlockedExecutionFactory.create_batch(3, key="a", waits_for="feature")
-    job = BlockedExecutionFactory(key="z", waits_for="feature", **rows.event())
-    operator = login("view_subscription", *COPIES, "view_blockedexecution")
-    assert jobs(shown(operator)["pending"]) == [job.pk]
-    assert jobs(shown(operator, q=job.event_id)["copies"]) == [job.pk]
-
-
-def test_each_section_requires_its_own_permission(login: Login) -> None:
-    made = a_copy_everywhere()
-    ProcessedEventFactory(holder=made["running"])
-    event = made["ready"].event_id
-    nothing = login("view_subscription", username="nothing")
-    assert [shown(nothing)[name] for name in ("pending", "dead", "recent", "claims")] == [None] * 4
-    context = shown(nothing, q=rows.HANDLER)
-    assert [context[name] for name in ("pending", "dead", "processed", "claims")] == [None] * 4
-    context = shown(nothing, q=event)
-    assert (context["copies"]["rows"], context["claims"]) == ([], None)
-    for codename, section in (
-        ("view_deadletter", "dead"),
-        ("view_archived", "processed"),
-        ("view_processedevent", "claims"),
-    ):
-        context = shown(login("view_subscription", codename, username=codename), q=rows.HANDLER)
-        assert {name for name in ("pending", "dead", "processed", "claims") if context[name]} == {section}
-    line = shown(login("view_subscription", "view_message", username="line"), q=event)
-    assert jobs(line["copies"]) == [made["ready"].pk, made["running"].pk]
-    assert "/archived/" not in text(login("view_subscription", "view_message", username="linked"), q=event)
-
-
-def test_the_job_page_lists_other_copies_only_with_their_view_permission(login: Login) -> None:
-    made = a_copy_everywhere()
-    said = page(login("view_message"), made["ready"])
-    assert "/subscription/" not in said
-    assert f">{made['dead'].pk}<" not in said
 
 
 # --- markup and questions -----------------------------------------------------------------------------
@@ -991,33 +627,3 @@ def test_an_event_search_among_many_other_jobs_uses_its_index() -> None:
         plan = "\n".join(line for (line,) in cursor.fetchall())
     assert "pgbus_archive_event" in plan
     assert "Seq Scan" not in plan
-
-
-# --- the command --------------------------------------------------------------------------------------
-
-
-def test_the_command_lists_removes_and_declares(capsys: pytest.CaptureFixture[str]) -> None:
-    def called(*arguments: str) -> str:
-        call_command("pgbus_subscriptions", *arguments)
-        return capsys.readouterr().out
-
-    assert called() == "No handler is subscribed.\n"
-    SubscriptionFactory(pattern="orders.#")
-    SubscriptionFactory(pattern="orders.*", queue="@other")
-    SubscriptionFactory(pattern="orders.#", handler=rows.GONE_HANDLER)
-    _, gone, first, second = called().splitlines()
-    assert gone.split()[:3] == ["orders.#", rows.GONE_HANDLER, "@events"]
-    assert gone.endswith("not in this code")
-    assert first.split()[:3] == ["orders.#", rows.HANDLER, "@events"]
-    assert "not in this code" not in first
-    assert second.split()[:3] == ["orders.*", rows.HANDLER, "@other"]
-    assert called("--unbind", rows.GONE_HANDLER) == f"{rows.GONE_HANDLER} unbound from orders.#\n"
-    again = "The handler is still in the code, so the next worker start or migrate will subscribe it again.\n"
-    assert called("--unbind", rows.HANDLER, "--pattern", "orders.*") == f"{rows.HANDLER} unbound from orders.*\n{again}"
-    assert called("--unbind", rows.HANDLER) == f"{rows.HANDLER} unbound from orders.#\n{again}"
-    with pytest.raises(CommandError, match="is not subscribed"):
-        called("--unbind", rows.HANDLER)
-    with pytest.raises(CommandError, match="--pattern needs --unbind"):
-        called("--pattern", "orders.*")
-    assert "subscriptions declared." in called("--declare")
-    assert Subscription.objects.filter(handler=ONCE).count() == 1
