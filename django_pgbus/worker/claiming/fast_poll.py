@@ -1,9 +1,9 @@
 """
 Decide how often a worker claims after a notification.
 
-A notification names a level: a queue and a priority. After a calm one, the producer will announce its next job too, so one
-claim is enough (`NotifiedJobs`). After a busy one, the producer skips its next notifications, so the worker keeps claiming
-for a short window (`FastPoll`). `storage/queues/wake.py` has the producer's side.
+After a calm notification, the producer will announce its next job too, so one claim is enough (`NotifiedJobs`). After a busy
+one, the producer skips its next notifications, so the worker keeps claiming for a short window (`FastPoll`), with pauses
+(`ClaimPauses`). `storage/queues/wake.py` has the producer's side.
 
 Only the consumer's thread uses these classes. All times are monotonic.
 """
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from django_pgbus.storage.queues.message import Delivery, Level
@@ -83,18 +84,12 @@ class NotifiedJobs:
 
 
 class FastPoll:
-    """Decides how long after a notification the worker keeps claiming, and how long it pauses in between."""
+    """Decides how long after a notification the worker keeps claiming."""
 
     def __init__(self) -> None:
         self._window_ends_at = 0.0
         self.levels: dict[Level, float] = {}  # the levels to claim from, each with the end of its own window
         self._last_claim_started_at = 0.0
-
-        # These decide the length of the pauses.
-        self._last_claimed_jobs: list[Delivery] = []  # An empty claim leaves this as it is.
-        self._round_found_jobs = False
-        self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
-        self._running_seconds = 0.0
 
     def open(self, level: Level | None = None) -> None:
         """
@@ -115,6 +110,27 @@ class FastPoll:
         """
         return self._last_claim_started_at < self._window_ends_at
 
+    def start_claim(self) -> None:
+        """
+        Record the start of a claim, and keep only the levels that still need one.
+
+        After a notification, a producer may enqueue jobs without announcing them, until the level's fast-poll window ends.
+        Only a claim that starts after that end can see them all, so a level is kept until it has had such a claim.
+        """
+        previous_claim_at = self._last_claim_started_at
+        self.levels = {level: window_end for level, window_end in self.levels.items() if previous_claim_at < window_end}
+        self._last_claim_started_at = time.monotonic()
+
+
+@dataclass(eq=False, repr=False)
+class ClaimPauses:
+    """Decides how long the worker pauses between the claims of a fast-poll window."""
+
+    _last_claimed_jobs: list[Delivery] = field(default_factory=list)  # An empty claim leaves this as it is.
+    _round_found_jobs: bool = False
+    _idle_at: float = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
+    _running_seconds: float = 0.0
+
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
         """Before each round's claim, measure how long all queue groups have been running jobs. The pauses grow with that."""
         self._round_found_jobs = False
@@ -129,17 +145,6 @@ class FastPoll:
             self._last_claimed_jobs = []
         self._running_seconds = now - self._idle_at
 
-    def start_claim(self) -> None:
-        """
-        Record the start of a claim, and keep only the levels that still need one.
-
-        After a notification, a producer may enqueue jobs without announcing them, until the level's fast-poll window ends.
-        Only a claim that starts after that end can see them all, so a level is kept until it has had such a claim.
-        """
-        previous_claim_at = self._last_claim_started_at
-        self.levels = {level: window_end for level, window_end in self.levels.items() if previous_claim_at < window_end}
-        self._last_claim_started_at = time.monotonic()
-
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Record that a claim was not empty, which shortens the next pause. `deliveries` are the jobs that may run."""
         self._round_found_jobs = True
@@ -150,7 +155,7 @@ class FastPoll:
         """Return whether all queue groups have been running jobs for longer than the pause after an empty claim."""
         return self._running_seconds > PAUSE_AFTER_EMPTY_CLAIM_SECONDS
 
-    def pause(self, processes_ahead: int) -> float:
+    def seconds(self, processes_ahead: int) -> float:
         """
         Return the seconds to wait before the next claim in the fast-poll window.
 
@@ -173,6 +178,4 @@ class FastPoll:
 
 def _is_running_jobs(group: QueueGroup) -> bool:
     """A sibling serves the same queues with the other pool, so its jobs count too."""
-    if group.running:
-        return True
-    return group.sibling is not None and bool(group.sibling.running)
+    return bool(group.running or (group.sibling is not None and group.sibling.running))

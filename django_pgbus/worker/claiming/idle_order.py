@@ -52,11 +52,10 @@ def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
 class IdleOrder:
     """Knows which idle processes act on a notification before this one. The latest to announce itself acts first."""
 
-    def __init__(self, own_id: str, own_groups: Sequence[QueueGroupSpec], find_peers: Callable[[], None]) -> None:
-        """`find_peers` requests the list of live processes, which later arrives through `set_peers()`."""
+    def __init__(self, own_id: str, own_groups: Sequence[QueueGroupSpec], request_peers: Callable[[], None]) -> None:
         self._own_id = own_id
         self._own_groups = own_groups
-        self._find_peers = find_peers
+        self._request_peers = request_peers
 
         self._processes_by_id: dict[str, Peer] = {}
         self.queue_peers: set[str] = set()  # the other live processes that share a queue with this one
@@ -89,7 +88,7 @@ class IdleOrder:
     def put(self, id: str, idle_group_indexes: list[int], *, goes_last: bool) -> None:
         """Store a process's announcement of its idle groups. It becomes the first to act, or the last if `goes_last`."""
         if id not in self._announcements and id not in self._processes_by_id:
-            self._find_peers()  # The process is new, so its queues are not known yet.
+            self._request_peers()  # The process is new, so its queues are not known yet.
 
         # Remove the old entry, or it would keep its place.
         self._announcements.pop(id, None)
@@ -160,8 +159,8 @@ class IdleOrder:
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
             elif id in self.queue_peers:
-                # A process whose last job has failed is never ahead of a healthy one, even if that one is busy.
-                if id in self._going_last and self._own_id not in self._going_last:
+                peer_yields_to_this_process = id in self._going_last and self._own_id not in self._going_last
+                if peer_yields_to_this_process:  # It may be broken, so it yields even if this process is busy.
                     continue
                 peer_groups = self._processes_by_id[id].groups
                 idle_groups = [spec for index, spec in enumerate(peer_groups) if index in idle_group_indexes]

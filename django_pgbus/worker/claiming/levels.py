@@ -1,5 +1,5 @@
 """
-Track which levels (combinations of queue and priority) exist, and which queues are paused.
+Track which levels exist, and which queues are paused.
 
 A claim must name the levels that it reads, but `--queues` names no priorities, and can be a pattern such as `*`. The
 consumer therefore learns the levels from polls and notifications, and this module passes them on to the queue groups.

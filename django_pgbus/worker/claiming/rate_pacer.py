@@ -33,15 +33,13 @@ class RatePacer:
     """The rate-limited jobs that this process knows of, before and after their claim."""
 
     def __init__(
-        self, groups: Sequence[QueueGroup], reserved: Callable[[QueueGroup], int], on_capacity: Callable[[], None]
+        self,
+        groups: Sequence[QueueGroup],
+        count_in_intake: Callable[[QueueGroup], int],
+        on_capacity: Callable[[], None],
     ) -> None:
-        """
-        Start with empty backlogs.
-
-        reserved: counts the jobs that were claimed for a queue group and have not been passed to it yet.
-        on_capacity: wakes the consumer to claim again.
-        """
-        self._reserved = reserved
+        """`on_capacity` wakes the consumer to claim again."""
+        self._count_in_intake = count_in_intake
         self._backlogs = {group: Backlog(group.spec.rank, group.claim_order.lead, group.accepts) for group in groups}
         # `choose()` compares these job ids with the next ones, to detect ready jobs that are stuck.
         self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
@@ -108,8 +106,9 @@ class RatePacer:
             return 0
 
         first_prefetched, room_to_overtake = group.threads.overtakable()
-        if first_prefetched and not backlog.precedes(first_prefetched):
-            return 0  # A rate-limited job would overtake a prefetched job that should start first.
+        prefetched_job_goes_first = first_prefetched and not backlog.precedes(first_prefetched)
+        if prefetched_job_goes_first:
+            return 0
 
         room = group.capacity()
         # A group that prefetched jobs have filled has no capacity, but still has room to overtake. The process pool does
@@ -117,12 +116,8 @@ class RatePacer:
         if not group.has_children:
             room = max(room, room_to_overtake)
 
-        # To save statements, claim in batches: wait while more rate-limited jobs are buffered than there is room to add.
-        if group.threads.buffered_overtaking > room:
-            return 0
-
-        # Claimed jobs that still wait for a token or a row lock will need some of the room.
-        return max(0, room - self._reserved(group))
+        batch_is_too_small = room < group.threads.buffered_overtaking  # Waiting for a larger one saves statements.
+        return 0 if batch_is_too_small else max(0, room - self._count_in_intake(group))
 
     def choose(
         self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]
@@ -131,8 +126,7 @@ class RatePacer:
         Choose the rate keys to claim from: those whose first parked job (`Head`) may start, and precedes the ready jobs.
 
         The claim takes that job and the key's next ones, but must not overtake an older ready job. Each head therefore maps
-        to the id of the first ready job in its level, or to None. The search for those starts at `floors`, which has
-        a queue position for each level (queue and priority).
+        to the id of the first ready job in its level, or to None. The search for those starts at `floors`.
         `limit` is the most jobs to claim, and `paused` names the queues to skip.
         """
         backlog = self._backlogs[group]
@@ -141,14 +135,12 @@ class RatePacer:
         if heads:
             return heads
 
-        # No head may go before the ready jobs. Say those were also first last time, and are still unclaimed although the
-        # group has room. Then another transaction must have locked them, so choose as if no job were ready.
         ready_jobs_are_unchanged = first_ready_ids == self._previous_ready_ids.get(group)
         self._previous_ready_ids[group] = first_ready_ids
-        has_room = group.capacity() > self._reserved(group)
-        if has_room and ready_jobs_are_unchanged:
-            return backlog.choose(limit, {}, paused)
-        return {}
+        has_room = group.capacity() > self._count_in_intake(group)
+        # Ready jobs that stay unclaimed despite room must be locked, so the heads need not wait for them.
+        ready_jobs_are_stuck = has_room and ready_jobs_are_unchanged
+        return backlog.choose(limit, {}, paused) if ready_jobs_are_stuck else {}
 
     def startable(self, group: QueueGroup, heads: Collection[Head], limit: int) -> int:
         """

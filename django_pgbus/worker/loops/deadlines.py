@@ -43,10 +43,9 @@ class DeadlineLoop(Loop):
             self._next_lease_check_at = time.monotonic() + self._expire_leases()
             idle_transactions.keep_alive()
 
-        # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give
-        # them more time to stop before they count as stuck.
         now = time.monotonic()
-        if now > self._step_expected_by + STALLED_AFTER_SECONDS:
+        process_was_stalled = now > self._step_expected_by + STALLED_AFTER_SECONDS
+        if process_was_stalled:  # Its jobs could not react to their timeouts, so they must not count as stuck yet.
             self._watch.reprieve(now)
 
         # Only the end of the process can stop a run that is past its hard limit.

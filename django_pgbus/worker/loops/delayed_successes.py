@@ -72,8 +72,8 @@ class DelayedSuccesses:
             self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS
         )
 
-        # If other successes get through, only this job is affected, and its retries must not keep the completer from them.
-        if self._last_stored_at > delay.first_failed_at:
+        others_get_through = self._last_stored_at > delay.first_failed_at
+        if others_get_through:  # This job's retries must not keep the completer from them.
             write_seconds = now - tried_at
             self._yield_until = now + min(YIELD_FACTOR * write_seconds, MAX_YIELD_SECONDS)
         else:

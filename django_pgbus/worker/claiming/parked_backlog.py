@@ -28,7 +28,7 @@ def _has_waited_behind_limit(job: Delivery) -> bool:
     return seconds_waited >= stepping_back.MAX_HEAD_START_SECONDS
 
 
-class LimitedBacklog:
+class ParkedBacklog:
     """Remembers the queue of the last claimed job that had waited behind a limit."""
 
     def __init__(self) -> None:
