@@ -9,6 +9,7 @@ This folder only reads and sends. `runtime/progress/` and `streams/` store the d
 
 The package has no URLs, because only the project's view knows who may see what. `jobs.py` and `streams.py` decide what a
 client is sent, `responses.py` sends it, and `hub.py` shares the database connections among the clients of an ASGI process.
+`positions.py` reads a stream in order.
 """
 
 from django_pgbus.live.jobs import job_response

@@ -8,7 +8,7 @@ A workflow is one job with several steps, whereas `batches/` counts many jobs. C
         charge = workflows.step("charge", lambda: gateway.charge(order_id))
         workflows.step("reserve", lambda: reserve_stock(order_id), atomic=True)
 
-Any task can call these functions. `run.py` explains the states of a run.
+Any task can call these functions. `run.py` explains the states of a run, `steps.py` has the steps, and `sql.py` stores them.
 
 The names are imported lazily, because the models of this package are loaded in every Django process.
 """

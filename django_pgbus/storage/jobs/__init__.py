@@ -1,8 +1,9 @@
 """
-Every change of a job's state, from its insert to its end.
+The changes of state that every job can go through, from its insert to its end.
 
 `storage/queues/` has the tables and `tasks/` the API. Here each change becomes one transaction, in which the features take
-part through `hooks.py`.
+part through `hooks.py`. Features also insert and move jobs with SQL of their own. docs/architecture/transitions.md lists
+the transitions of both.
 
 A transition is one transaction unless its docstring states otherwise. Inside the caller's `atomic()` block it joins that
 transaction. The `Locks:` line of a docstring lists the tables in which the function locks rows, in the order that

@@ -1,5 +1,5 @@
 """
-The points at which the engine calls the features.
+The points at which the engine calls the features. docs/architecture/hooks.md lists their callers and implementers.
 
 To take part, a feature defines a function with the hook's name and signature in its own `hooks` module. The functions run
 in the order of `features.FEATURES`, which is the order in which they lock their tables.

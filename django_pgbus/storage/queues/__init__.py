@@ -1,7 +1,9 @@
 """
 The tables of jobs, and the statements that claim a job and keep its lease, so that it is delivered at least once.
 
-This folder knows rows and leases, but no feature. `storage/jobs/` combines its statements into whole changes of state.
+`storage/jobs/` combines its statements into whole changes of state. This folder imports no feature, but `fragments.py` has
+the conditions by which SQL recognizes workflows, debouncing, overrides and `on_failure`. `claimer.py` claims jobs,
+`leases.py` renews their leases, and `wake.py` notifies workers of new jobs.
 
 A job is stored in one table at a time: `pgbus_messages` (ready, or leased to a worker), `pgbus_delayed`,
 `pgbus_archive` (finished) or `pgbus_dead_letters`. A job that waits for a concurrency slot or a uniqueness key is

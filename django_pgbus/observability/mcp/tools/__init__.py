@@ -2,6 +2,7 @@
 All MCP tools by name, in the order in which the server lists them.
 
 Clients see the docstring of each `pgbus_` function as the tool's description, and those of the result classes in its schema.
+`../tool.py` derives the schemas from annotations and docstrings, and `../server.py` calls the functions.
 """
 
 from __future__ import annotations
