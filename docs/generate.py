@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """
-Generate the reference pages and the map of the package from the code.
+Generate the reference pages, the architecture's tables and the map of the package from the code.
 
     python docs/generate.py            write the pages
     python docs/generate.py --check    write nothing, and exit with 1 if a page is out of date
@@ -18,6 +18,7 @@ from generators import (
     api_reference,
     checks,
     commands,
+    hooks,
     layers,
     mcp,
     metrics,
@@ -26,6 +27,7 @@ from generators import (
     settings,
     signals,
     tables,
+    transitions,
 )
 from generators.common import ROOT
 
@@ -51,8 +53,10 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/patches.md": ("django_pgbus/runtime/patches.py", patches.page),
     "architecture/tables.md": ("the models and docs/generators/columns.py", tables.internals_page),
     "architecture/patches.md": ("django_pgbus/runtime/patches.py", patches.internals_page),
+    "architecture/hooks.md": ("the code and docs/generators/hooks.py", hooks.page),
+    "architecture/transitions.md": ("the SQL and docs/generators/transitions.py", transitions.page),
     "architecture/_layers.md": ("pyproject.toml", layers.page),
-    "../django_pgbus/README.md": ("the packages' docstrings and docs/generators/package_map.py", package_map.page),
+    "../django_pgbus/README.md": ("docs/generators/package_map.py", package_map.page),
 }
 
 

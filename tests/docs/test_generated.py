@@ -18,6 +18,13 @@ def test_generated_pages_are_current() -> None:
     assert not stale, "run `python3 dev.py run docs/generate.py`"
 
 
+def test_a_hook_without_an_implementer_stops_the_generation(monkeypatch: pytest.MonkeyPatch) -> None:
+    hooks = generator().hooks
+    monkeypatch.delitem(hooks.modules()["limits.hooks"].imports, "admit")
+    with pytest.raises(ValueError, match=r"hooks\.admit"):
+        hooks.page()
+
+
 def fields_in(schema):
     """Yield the name of each field of a JSON schema, at any depth."""
     if isinstance(schema, dict):

@@ -59,8 +59,7 @@ def test_the_search_finds_missing_files_and_anchors(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("page", ["docs/architecture/core.md", "django_pgbus/README.md"])
 def test_the_files_to_read_exist(page: str) -> None:
-    # The rows about a folder name files relative to that folder, so only the questions of the map are checked.
-    text = (ROOT / page).read_text("utf-8").rpartition("## Where to find things")[2]
+    text = (ROOT / page).read_text("utf-8")
     files = re.findall(r"`([\w/]+\.py)`", text)
     assert files
     assert [file for file in files if not (ROOT / "django_pgbus" / file).exists()] == []
