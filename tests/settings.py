@@ -27,6 +27,8 @@ from typing import Any
 import django
 import environ
 
+from tests.support.installed_apps import PGBUS_APPS
+
 env = environ.Env()
 sys.path.append(str(Path(__file__).parents[1] / "example_project"))
 MEMORY_NEEDED = 4 << 30  # Free bytes required to use /dev/shm. One server uses about a tenth of this.
@@ -125,13 +127,12 @@ INSTALLED_APPS = [
     "django.contrib.sessions",
     "django.contrib.messages",
     "django.contrib.staticfiles",
-    *(["django_tasks"] if django.VERSION < (6,) else []),
-    "django_pgbus",
+    *PGBUS_APPS,
     *CELERY_APPS,
     "shop",  # the example is tested too
 ]
 # Apps for the workers that tests start. Loading the admin and the shop would take a quarter of their startup time.
-WORKER_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes.support"]
+WORKER_APPS = [*PGBUS_APPS, "tests.processes.support"]
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",

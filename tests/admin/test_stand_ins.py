@@ -6,13 +6,13 @@ import subprocess
 import sys
 from textwrap import dedent
 
-import django
 import pytest
 from django.contrib import admin
 
 from django_pgbus.admin import PAGES
 from django_pgbus.admin.entries import Entry
 from django_pgbus.admin.stand_ins import INHERITED
+from tests.support.installed_apps import PGBUS_APPS
 from tests.support.startup import SET_UP
 
 IMPORTS = """
@@ -32,8 +32,7 @@ def view_of(page, name):
 
 
 def run(program: str) -> None:
-    apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
-    command = [sys.executable, "-c", SET_UP + IMPORTS + dedent(program), *apps]
+    command = [sys.executable, "-c", SET_UP + IMPORTS + dedent(program), *PGBUS_APPS]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
     assert done.returncode == 0, done.stderr
 

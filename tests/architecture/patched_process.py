@@ -22,6 +22,7 @@ from django.conf import settings
 
 from django_pgbus.runtime import patches
 from tests.architecture import foreign
+from tests.support.installed_apps import PGBUS_APPS
 
 SECONDS = 30
 calls = Counter()
@@ -33,7 +34,7 @@ if not find_spec("django_tenants"):  # Only the environment with the real site's
 def set_up(*apps, **pgbus):
     contrib = [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes", "sessions", "messages")]
     settings.configure(
-        INSTALLED_APPS=[*contrib, *["django_tasks"] * (django.VERSION < (6,)), "django_pgbus", *apps],
+        INSTALLED_APPS=[*contrib, *PGBUS_APPS, *apps],
         DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "unused"}},
         TASKS={"default": {"BACKEND": "django_pgbus.PgbusBackend"}},
         PGBUS=pgbus,

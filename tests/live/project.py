@@ -21,6 +21,8 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
 from django.urls import path
 
+from tests.support.installed_apps import PGBUS_APPS
+
 urlpatterns = []
 
 
@@ -105,8 +107,7 @@ def set_up(database: dict[str, Any], secret_key: str) -> None:
             "django.contrib.auth",
             "django.contrib.contenttypes",
             "django.contrib.sessions",
-            *(["django_tasks"] if django.VERSION < (6,) else []),
-            "django_pgbus",
+            *PGBUS_APPS,
         ],
         LOGGING={
             "version": 1,

@@ -15,11 +15,13 @@ import django
 import pytest
 from django.db import connection
 
+from tests.support.installed_apps import PGBUS_APPS
+
 TASKS_API = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
 SETTINGS = f"""
 SECRET_KEY, ALLOWED_HOSTS, ROOT_URLCONF, STATIC_URL = "test", ["*"], "urls", "/static/"
 INSTALLED_APPS = [f"django.contrib.{{name}}" for name in ("admin", "auth", "contenttypes", "sessions", "messages")]
-INSTALLED_APPS += [{'"django_tasks", ' if django.VERSION < (6, 0) else ""}"django_pgbus", "app"]
+INSTALLED_APPS += [*{PGBUS_APPS}, "app"]
 MIDDLEWARE = [
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",

@@ -8,11 +8,11 @@ import re
 import subprocess
 import sys
 
-import django
 import pytest
 
 from django_pgbus.management.cli import celery_check
 from tests.processes.support.harness import ROOT
+from tests.support.installed_apps import PGBUS_APPS
 from tests.support.terminal import fields, pgbus
 
 pytestmark = pytest.mark.processes
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.processes
 SETTINGS = f"""
 import os
 SECRET_KEY = "unused"
-INSTALLED_APPS = [*{["django_tasks"] if django.VERSION < (6,) else []}, "django_pgbus", "shop"]
+INSTALLED_APPS = [*{PGBUS_APPS}, "shop"]
 DATABASES = {{"default": {{"ENGINE": "django.db.backends.postgresql", "NAME": "absent", "HOST": os.getcwd()}}}}
 CELERY_BROKER_URL = f"redis+socket://{{os.getcwd()}}/absent"
 CELERY_WORKER_SEND_TASK_EVENTS = True

@@ -8,10 +8,10 @@ import subprocess
 import sys
 import textwrap
 
-import django
 from django.db import connection
 
 from tests.processes.support.harness import ROOT, subprocess_database_settings
+from tests.support.installed_apps import PGBUS_APPS
 
 SETTINGS = """
 SECRET_KEY = "only for tests"
@@ -65,8 +65,7 @@ class Project:
         (self.folder / name).write_text(textwrap.dedent(text))
 
     def configure(self, more="", *, name="config.py", prepare=MODULE, run="execute_from_command_line(sys.argv)"):
-        apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
-        self.write(name, SETTINGS.format(apps=apps, database=self.database) + textwrap.dedent(more))
+        self.write(name, SETTINGS.format(apps=list(PGBUS_APPS), database=self.database) + textwrap.dedent(more))
         self.write("manage.py", MANAGE.format(prepare=prepare, run=run))
 
     def enqueue(self, monkeypatch):

@@ -3,7 +3,7 @@
 import json
 import os
 
-import django
+from tests.support.installed_apps import PGBUS_APPS
 
 NEIGHBOURS = os.environ["SITE_NEIGHBOURS"].split()
 COLLECTOR = os.environ["SITE_COLLECTOR"]
@@ -15,8 +15,7 @@ ROOT_URLCONF = "tests.real_site.project.urls"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 DATABASES = {"default": json.loads(os.environ["SITE_DATABASE"])}
 INSTALLED_APPS = [
-    *(["django_tasks"] if django.VERSION < (6, 0) else []),
-    "django_pgbus",
+    *PGBUS_APPS,
     "django_pgbus.contrib.celery",
     "django_celery_results",
     "tests.real_site.project.shop",

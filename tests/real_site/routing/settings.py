@@ -1,10 +1,10 @@
 import json
 import os
 
-import django
+from tests.support.installed_apps import PGBUS_APPS
 
 SECRET_KEY = "only for tests"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
-INSTALLED_APPS = [*(["django_tasks"] if django.VERSION < (6, 0) else []), "django_pgbus"]
+INSTALLED_APPS = [*PGBUS_APPS]
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 globals().update(json.loads(os.environ["ROUTING_SETTINGS"]))

@@ -4,13 +4,13 @@ import json
 import os
 from importlib.util import find_spec
 
-import django
 import sentry_sdk
 from sentry_sdk.integrations.celery import CeleryIntegration
 from sentry_sdk.integrations.django import DjangoIntegration
 from sentry_sdk.integrations.redis import RedisIntegration
 
 import tests.real_site.project.manage  # noqa: F401  (keeps the `celery` program on loopback too)
+from tests.support.installed_apps import PGBUS_APPS
 
 STAGE = os.environ["SITE_STAGE"]
 
@@ -49,8 +49,7 @@ sentry_sdk.init(
 )
 
 if STAGE != "before":
-    INSTALLED_APPS += ["django_tasks"] if django.VERSION < (6, 0) else []
-    INSTALLED_APPS += ["django_pgbus", "django_pgbus.contrib.celery"]
+    INSTALLED_APPS += [*PGBUS_APPS, "django_pgbus.contrib.celery"]
     PGBUS = {"CELERY_APP": "tests.real_site.template.celery_app"}
 if STAGE == "switched":
     CELERY_BROKER_URL = "pgbus://"

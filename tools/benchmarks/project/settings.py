@@ -13,11 +13,11 @@ _options = {name: values[0] for name, values in parse_qs(_url.query).items()}
 
 SECRET_KEY = "only for benchmarks"
 USE_TZ = True
+PGBUS_APPS = ["django_tasks", "django_pgbus"] if django.VERSION < (6,) else ["django_pgbus"]
 INSTALLED_APPS = [
     "django.contrib.contenttypes",
     "django.contrib.auth",
-    *(["django_tasks"] if django.VERSION < (6,) else []),
-    "django_pgbus",
+    *PGBUS_APPS,
     *(["tools.benchmarks.project.followed"] if "BENCH_STREAMS" in os.environ else []),
     *(["tools.benchmarks.project.distant"] if "BENCH_DISTANT" in os.environ else []),
 ]

@@ -13,10 +13,9 @@ from django.contrib import admin
 from django.core.management import call_command
 from django.urls import path
 
-from tools.benchmarks.project.settings import DATABASES, TASKS
+from tools.benchmarks.project.settings import DATABASES, PGBUS_APPS, TASKS
 
 CONTRIB: Final = [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes", "sessions", "messages")]
-PGBUS: Final = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
 # The admin asks for templates and middleware, but this project serves no request.
 SILENCED: Final = ["admin.E403", "admin.E408", "admin.E409", "admin.E410"]
 
@@ -25,7 +24,7 @@ urlpatterns: list[Any] = []
 
 def start(with_pgbus: int) -> dict[str, float]:
     """Return the process's CPU time and resident memory after `django.setup()`, and after the system checks."""
-    apps = {"INSTALLED_APPS": CONTRIB + PGBUS, "TASKS": TASKS} if with_pgbus else {"INSTALLED_APPS": CONTRIB}
+    apps = {"INSTALLED_APPS": CONTRIB + PGBUS_APPS, "TASKS": TASKS} if with_pgbus else {"INSTALLED_APPS": CONTRIB}
     settings.configure(DATABASES=DATABASES, ROOT_URLCONF=__name__, SILENCED_SYSTEM_CHECKS=SILENCED, **apps)
     django.setup()
     after_setup = _used("setup")

@@ -6,7 +6,7 @@ import os
 from datetime import timedelta
 from urllib.parse import parse_qs, unquote, urlsplit
 
-import django
+from tests.support.installed_apps import PGBUS_APPS
 
 _url = urlsplit(os.environ["SOAK_DSN"])
 _retention = timedelta(seconds=float(os.environ["SOAK_RETENTION"]))
@@ -16,8 +16,7 @@ USE_TZ = True
 INSTALLED_APPS = [
     "django.contrib.contenttypes",
     "django.contrib.auth",
-    *(["django_tasks"] if django.VERSION < (6,) else []),
-    "django_pgbus",
+    *PGBUS_APPS,
     "tools.soak.project.apps.SoakConfig",
 ]
 DATABASES = {

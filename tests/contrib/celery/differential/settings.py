@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 
-import django
+from tests.support.installed_apps import PGBUS_APPS
 
 GIVEN = json.loads(os.environ["PGBUS_TEST_SIDE"])
 
@@ -34,8 +34,7 @@ CELERY_WORKER_LOST_WAIT = 0.1
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True  # Celery 5.3 warns without it.
 
 if GIVEN["side"] == "pgbus":
-    INSTALLED_APPS += [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
-    INSTALLED_APPS += ["django_pgbus.contrib.celery"]
+    INSTALLED_APPS += [*PGBUS_APPS, "django_pgbus.contrib.celery"]
     PGBUS = {"CELERY_APP": "tests.contrib.celery.differential.app"}
     if os.environ.get("PGBUS_TEST_ROLE") == "first":  # It will be killed.
         PGBUS["VISIBILITY_TIMEOUT"] = 3
