@@ -165,6 +165,11 @@ def _use_supervisors_database(alias: str, values: dict[str, Any]) -> None:
     entry.update(values)
 
     # `manage.py` may already have connected to the database that the settings named before.
+    close_database_connections()
+
+
+def close_database_connections() -> None:
+    """Close this thread's connections. With a psycopg pool, `close()` alone would only return a connection to it."""
     for connection in connections.all(initialized_only=True):
         connection.close()
         if hasattr(connection, "close_pool"):

@@ -28,10 +28,10 @@ from typing import Any, Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from django.core.cache import caches
-from django.db import connections
 
 from django_pgbus.signals import call_safely
 from django_pgbus.worker.console import flush_datadog, wait_for_queued_records, write_whole_lines
+from django_pgbus.worker.django_setup import close_database_connections
 
 # The names of threads that a fork does not miss. It does not need the worker's own threads, and Sentry and
 # `multiprocessing` restart theirs on first use.
@@ -163,10 +163,7 @@ def _instances(*classes: type) -> list[Any]:
 
 def close_django_connections() -> None:
     """Close the database and cache connections that the project has opened while it was imported."""
-    for connection in connections.all(initialized_only=True):
-        connection.close()
-        if hasattr(connection, "close_pool"):  # With a psycopg pool, close() only returns the connection to it.
-            connection.close_pool()
+    close_database_connections()
     caches.close_all()
 
 

@@ -245,7 +245,7 @@ class Vitals:
             _DUE_AT.pack_into(self._limits.view, self._offset_by_key[run_key], 0.0)  # 0 marks the record as free.
             self._free_offsets.append(self._offset_by_key.pop(run_key))
 
-    def answer(self) -> None:
+    def answer_ping(self) -> None:
         """Answer the supervisor's ping, to show that this process can still run Python code."""
         self._times[_PING_ANSWERED] = time.monotonic()
 
@@ -280,7 +280,7 @@ class Vitals:
     # --- in the supervisor ------------------------------------------------------------------------------
 
     @property
-    def answered_at(self) -> float:
+    def ping_answered_at(self) -> float:
         """Return when the process last answered a ping, or 0. An earlier time than the ping's means no answer yet."""
         return float(self._times[_PING_ANSWERED])
 

@@ -41,9 +41,8 @@ class Current:
     plan: ProcessPlan | None = None
     # In a child of the process pool: its number in that pool, from 0. A replacement gets the number of its predecessor.
     child_index = 0
-    # The pid of the child that this one replaces, if that may still be exiting. The Celery integration waits for its exit,
-    # because a project may choose a GPU or a port by `child_index`.
-    predecessor: int | None = None
+    # The Celery integration waits for this exit, because a project may choose a GPU or a port by `child_index`.
+    exiting_predecessor_pid: int | None = None
     # The errors from importing the apps' `tasks` and `schedules` modules, by module name.
     import_errors: ClassVar[dict[str, Exception]] = {}
     # Maps each consumer group that this process should run, but has not imported, to the module that declares it.

@@ -71,7 +71,7 @@ class ProcessStatus:
 
     def is_busy(self) -> bool:
         """Return whether the process holds a claimed job, or any of its consumer groups has work in progress."""
-        return bool(self._held) or bool(self._stream_loop.busy)
+        return bool(self._held) or bool(self._stream_loop.busy_group_count)
 
     def has_had_work(self) -> bool:
         """Return whether the process has finished or begun any work. If not, a replacement would meet the same problems."""

@@ -133,7 +133,7 @@ def test_an_interruption_while_the_timer_is_being_set_leaves_nothing_armed(deliv
     def hit():
         raise TaskSuperseded
 
-    Executor(worker="w", watch=watch, armed=hit).prepare(delivery).sync()
+    Executor(worker="w", watch=watch, on_deadline_set=hit).prepare(delivery).sync()
     assert watch._armed == {}
 
 

@@ -155,8 +155,8 @@ def _wait_for_predecessor() -> None:
     """Wait for the exit of the child that had this index, because it may still hold the index's GPU or port."""
     deadline = time.monotonic() + PREDECESSOR_SECONDS
     with contextlib.suppress(OSError):
-        while stages.Current.predecessor and time.monotonic() < deadline:
-            os.kill(stages.Current.predecessor, 0)  # Signal 0 does nothing, but raises once the process is gone.
+        while (pid := stages.Current.exiting_predecessor_pid) and time.monotonic() < deadline:
+            os.kill(pid, 0)  # Signal 0 does nothing, but raises once the process is gone.
             time.sleep(0.005)
 
 

@@ -92,11 +92,11 @@ class Executor:
     # Whether a job whose code this process lacks may wait for a worker with another release. The test helpers turn it off.
     waits_for_code = True
 
-    def __init__(self, *, worker: str, watch: TimeoutWatch, armed: Callable[[], None] = lambda: None) -> None:
-        """The executor calls `armed` after giving `watch` a new time limit, to wake the thread that enforces it."""
+    def __init__(self, *, worker: str, watch: TimeoutWatch, on_deadline_set: Callable[[], None] = lambda: None) -> None:
+        """`on_deadline_set` wakes the thread that enforces the time limits in `watch`."""
         self.worker_id = worker
         self._watch = watch
-        self._wake_watch = armed
+        self._wake_watch = on_deadline_set
 
         threads.install()
 

@@ -24,7 +24,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.worker.shared_memory import HardLimit
-from django_pgbus.worker.supervisor.reported_state import TimedOut
+from django_pgbus.worker.supervisor.process_group import stat_after_name
+from django_pgbus.worker.supervisor.reported_state import STREAM_HANDLER_ID, TimedOut
 from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
 # A job must be overdue in two consecutive checks, which gives its worker process time to enforce the timeout first.
@@ -139,7 +140,7 @@ class HardTimeoutMonitor:
             name=supervised.name,
             worker=supervised.id,
             pid=supervised.pid,
-            job=stuck_run.id or None,  # A stream handler has the id 0.
+            job=None if stuck_run.id == STREAM_HANDLER_ID else stuck_run.id,
             seconds=now - stuck_run.began,
             stacks=supervised.stacks.decode(errors="replace"),
         )
@@ -149,8 +150,7 @@ def usage_of(pid: int, thread: int) -> ThreadUsage:
     """Return the CPU time and the wake-ups of a thread since its start, or zeros if /proc does not provide them."""
     folder = Path(f"/proc/{pid}/task/{thread}")
     try:
-        # The line is "id (name) state ...", and the name may contain spaces and parentheses. See proc_pid_stat(5).
-        fields_after_name = (folder / "stat").read_bytes().rpartition(b")")[2].split()
+        fields_after_name = stat_after_name(folder)
         # A voluntary context switch means that the thread went to sleep, so there is one for each wake-up.
         switches = re.search(rb"^voluntary_ctxt_switches:\s*(\d+)", (folder / "status").read_bytes(), re.MULTILINE)
     except OSError:

@@ -140,8 +140,7 @@ def _kill_all(group: int, marker: int | None) -> bool:
     for folder in Path("/proc").glob("[0-9]*"):
         pid = int(folder.name)
         with contextlib.suppress(OSError, ValueError):  # The process has just exited, or belongs to another user.
-            # The line is "pid (name) state parent group ...", and the name may contain spaces and parentheses.
-            state, _parent, its_group, *_ = (folder / "stat").read_bytes().rpartition(b")")[2].split()
+            state, _parent, its_group, *_ = stat_after_name(folder)
             if pid == os.getpid():  # The guard is in the group itself.
                 continue
             if int(its_group) == group or _has_marker(folder, marker):
@@ -149,6 +148,12 @@ def _kill_all(group: int, marker: int | None) -> bool:
                 is_zombie_or_dead = state in {b"Z", b"X"}
                 any_was_running |= not is_zombie_or_dead
     return any_was_running
+
+
+def stat_after_name(proc_folder: Path) -> list[bytes]:
+    """Return the fields of a process or thread from its state on (see proc_pid_stat(5)), or raise OSError."""
+    # The line is "pid (name) state parent group ...", and the name may contain spaces and parentheses.
+    return (proc_folder / "stat").read_bytes().rpartition(b")")[2].split()
 
 
 def _has_marker(proc_folder: Path, marker: int | None) -> bool:

@@ -12,10 +12,9 @@ The record is updated for every job, so it stores plain tuples and ids. `HeldJob
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from django_pgbus.worker.reports import ClaimedJob, ClaimReport
+from django_pgbus.worker.reports import ClaimedJob, ClaimReport, ConstraintKind
 
 if TYPE_CHECKING:
     from django_pgbus.streams.consuming.leases import LeaseId
@@ -32,9 +31,7 @@ class HeldJob(NamedTuple):
     suspect: bool
     running: bool | None = None  # from the scoreboard alone, and None if that is not reliable
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `DeliveryIdentity`
-    # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for a
-    # handler's claim on its event. It is "mark" if the claim has recorded the job's start in advance.
-    constraint: str | None = None
+    constraint: ConstraintKind | None = None
 
     @property
     def is_marked_but_not_started(self) -> bool:
@@ -86,28 +83,39 @@ class ReportedState:
         self.has_stored_subscriptions = False
         self.tasks_needing_pool: set[str] = set()
 
-        self._handlers_by_kind: dict[str, Callable[[Any], None]] = {
-            "claimed": self._on_claimed,
-            "started": self._on_started,
-            "ended": self._on_ended,
-            "ranges": self.stream_leases.update,
-            "timed_out": self._on_timed_out,
-            "handler_timed_out": self._on_handler_timed_out,
-            "state": self._on_state,
-            "recycling": self._on_recycling,
-            "failing": self._on_failing,
-            "suspects": self.job_ids_on_dead_loop.update,
-            "leaving": self._on_leaving,
-            "declared": self._on_declared,
-            "process_task": self.tasks_needing_pool.add,
-            "start_error": self._on_start_error,
-        }
-
     def record(self, message: tuple[Any, ...]) -> None:
         """Update this record with one report from the worker process. Unknown kinds of report are ignored."""
-        kind, content = message
-        if handler := self._handlers_by_kind.get(kind):
-            handler(content)
+        match message:
+            case "claimed", report:
+                self._on_claimed(report)
+            case "started", ids:
+                # Ignore jobs that have already ended. Starts are reported with a delay, so this report can arrive last.
+                self._started_ids.update(id for id in ids if id in self._claims)
+            case "ended", ids:
+                self._on_ended(ids)
+            case "ranges", leases_by_group:
+                self.stream_leases.update(leases_by_group)
+            case "timed_out", fields:
+                self.timed_out = TimedOut(*fields)
+            case "handler_timed_out", _:
+                self.timed_out = TimedOut(STREAM_HANDLER_ID)
+            case "state", state:
+                self.state = state
+                self.state_report_count += 1
+            case "recycling", _:
+                self.is_recycling = True
+            case "failing", cause:
+                self.failure = cause
+            case "suspects", ids:
+                self.job_ids_on_dead_loop.update(ids)
+            case "leaving", exit_code:
+                self.announced_exit_code = exit_code
+            case "declared", has_stored:
+                self.has_stored_subscriptions = has_stored
+            case "process_task", path:
+                self.tasks_needing_pool.add(path)
+            case "start_error", error:
+                self.start_error = error
 
     @property
     def phase(self) -> str:
@@ -167,8 +175,6 @@ class ReportedState:
             )
         return jobs
 
-    # --- Record one kind of report each ---
-
     def _on_claimed(self, report: ClaimReport) -> None:
         for claimed_at, jobs in report.items():
             self.last_claimed_at = max(self.last_claimed_at, claimed_at or 0)
@@ -179,37 +185,8 @@ class ReportedState:
                 # replaces the old one, and has not started.
                 self._started_ids.discard(id)
 
-    def _on_started(self, ids: list[int]) -> None:
-        # Ignore jobs that have already ended. The process reports starts with a delay, so that report can arrive last.
-        self._started_ids.update(id for id in ids if id in self._claims)
-
     def _on_ended(self, ids: list[int]) -> None:
         self.jobs_ended += len(ids)
         self._started_ids.difference_update(ids)
         for id in ids:
             self._claims.pop(id, None)
-
-    def _on_timed_out(self, fields: tuple[Any, ...]) -> None:
-        self.timed_out = TimedOut(*fields)
-
-    def _on_handler_timed_out(self, _: object) -> None:
-        self.timed_out = TimedOut(STREAM_HANDLER_ID)
-
-    def _on_state(self, state: dict[str, Any]) -> None:
-        self.state = state
-        self.state_report_count += 1
-
-    def _on_start_error(self, error: tuple[str, bool]) -> None:
-        self.start_error = error
-
-    def _on_recycling(self, _: object) -> None:
-        self.is_recycling = True
-
-    def _on_failing(self, cause: str) -> None:
-        self.failure = cause
-
-    def _on_leaving(self, exit_code: int) -> None:
-        self.announced_exit_code = exit_code
-
-    def _on_declared(self, has_stored: bool) -> None:  # noqa: FBT001
-        self.has_stored_subscriptions = has_stored

@@ -38,7 +38,7 @@ from django_pgbus.worker.supervisor.http_health import SupervisorStatus
 from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Pinger, Renewal
 from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
-from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.worker_process import MAIN, SupervisedProcess
@@ -149,7 +149,7 @@ class Supervisor:
         plan: WorkerPlan,
         *,
         shutdown: ShutdownRequests | None = None,
-        repairer: Repairer | None = None,
+        repairer: DatabaseRepairs | None = None,
         main: str = MAIN,
         start_failures: StartFailures | None = None,
         renew: Callable[[Renewal], None] | None = None,
@@ -285,7 +285,8 @@ class Supervisor:
     def _record_iteration(self, now: float) -> None:
         # Say the whole container was paused for a minute. The worker processes then could not report either, so count
         # their silence from now. Otherwise the watchdogs would report them all as stalled.
-        if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
+        was_suspended = now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS
+        if was_suspended:
             for supervised in self._all_supervised():
                 supervised.state_reported_at = now
         self._last_iteration_at = now

@@ -225,12 +225,10 @@ class SupervisedProcess:
     def is_suspended(self) -> bool:
         """Return whether a signal or a debugger has suspended the process. Always False without /proc."""
         try:
-            stat = Path(f"/proc/{self.pid}/stat").read_text()
+            state, *_ = process_group.stat_after_name(Path(f"/proc/{self.pid}"))
         except OSError:
             return False
-        # The line is "pid (name) state ...", and the name may contain spaces and parentheses.
-        state = stat.rpartition(")")[2].split()[0]
-        return state in {"T", "t"}  # stopped by a signal, or by a debugger
+        return state in {b"T", b"t"}  # stopped by a signal, or by a debugger
 
     def exit_code(self) -> int | None:
         """Return the process's exit code, which is negative for a signal, or None if it is still running."""
@@ -358,7 +356,7 @@ def _answer_pings(vitals: Vitals, echoes: Connection) -> None:
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
 
     # The answer: this handler runs only once the main thread gets the GIL.
-    signal.signal(PING_SIGNAL, lambda number, frame: vitals.answer())
+    signal.signal(PING_SIGNAL, lambda number, frame: vitals.answer_ping())
     signal.siginterrupt(PING_SIGNAL, False)  # Restart a job's system call that the ping interrupts.
 
 
