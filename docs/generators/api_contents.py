@@ -289,6 +289,7 @@ PAGES = {
             Name("observability.prometheus.PgbusCollector", constructor=False),
             *names("appsignal.register opentelemetry.instrument", "observability"),
             received("observability.opentelemetry.PgbusInstrumentor"),
+            received("Delivery"),
             *names("register Hook", "tasks.tracing"),
             received("tasks.tracing.Sending", "destination task id exception"),
             received(

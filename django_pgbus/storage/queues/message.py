@@ -102,18 +102,12 @@ class ProgressReport:
 
 @dataclass(slots=True, eq=False)
 class Delivery:
-    """
-    One claim of a job by this process.
+    """One claim of a job by a worker, which signals pass as `delivery`. Their reference lists the fields to read."""
 
-    `runtime/execution/job_run.py` explains how this object relates to `Invocation`, `JobRun` and `Scope`. The fields are
-    public, so they keep their names and their order.
-
-    The field `started` and the flags after it change while the job is held, and any thread of the worker may set them.
-    The repr omits the job's arguments and errors, because error trackers send the repr of local variables along with a
-    traceback.
-
-    Add no field here. `run_state.py` says where new state goes, and explains the directions in `metadata`.
-    """
+    # `runtime/execution/job_run.py` explains how this object relates to `Invocation`, `JobRun` and `Scope`.
+    # Add no field here. `run_state.py` says where new state goes, and explains the directions in `metadata`.
+    # The fields keep their names and their order. Any thread of the worker may set `started` and the flags after it.
+    # The repr omits the job's arguments and errors, because error trackers send the repr of local variables.
 
     # The job's queue position, which gives the claim order within its level.
     position: int = field(metadata=WITH_JOB)
