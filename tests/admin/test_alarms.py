@@ -142,14 +142,20 @@ def test_the_dispatchers_role_may_be_vacant_for_one_lease(seconds: int, is_repor
     assert bool(reported("no_dispatcher")) is is_reported
 
 
+def report_of(*found: Problem) -> health.HealthReport:
+    return health.HealthReport(
+        problems=found, queues=[], workers=[], parked=None, oldest_transaction=None, relays=None, inboxes=None
+    )
+
+
 @pytest.mark.parametrize("page", sorted({page for part in health.PARTS.values() for page in part.pages} | {"database"}))
 @pytest.mark.parametrize("code", ["open_breaker", "stalled_group"])
 def test_the_doctor_turns_a_problem_of_any_page_from_ok_into_a_warning(code: str, page: str) -> None:
-    found = [Problem(code, "subject", "Cause.", "", page, where="subject")]
+    found = report_of(Problem(code, "subject", "Cause.", "", page, where="subject"))
     findings = [
         finding
         for subject in checklist.CHECKS
-        for finding in problems.merged(subject, iter([Finding(Grade.OK, subject, "fine")]), lambda: found)
+        for finding in problems.with_problems(subject, [Finding(Grade.OK, subject, "fine")], found)
     ]
     (warning,) = [one for one in findings if one.grade is not Grade.OK]
     assert warning.grade is Grade.WARN
@@ -158,12 +164,12 @@ def test_the_doctor_turns_a_problem_of_any_page_from_ok_into_a_warning(code: str
 
 
 def test_the_doctor_does_not_repeat_what_its_own_check_has_found() -> None:
-    own = Finding(Grade.FAIL, "queues", "no worker", "Start one.", "mail")
-    found = [Problem("unserved_queue", name, "Cause.", "", "queuestate", where=name) for name in ("mail", "sms")]
-    findings = problems.merged("queues", iter([own]), lambda: found)
+    own = Finding(Grade.FAIL, "streams", "no worker", "Start one.", "mail")
+    found = [Problem("stalled_group", name, "Cause.", "", "streamlog", where=name) for name in ("mail", "sms")]
+    findings = problems.with_problems("streams", [own], report_of(*found))
     assert [(one.grade, one.where) for one in findings] == [(Grade.FAIL, "mail"), (Grade.WARN, "sms")]
 
 
 def test_the_doctor_says_no_ok_if_the_status_cannot_be_read() -> None:
-    (finding,) = problems.merged("locks", checklist.CHECKS["locks"](), lambda: OSError("gone"))
+    (finding,) = checklist.diagnose("locks", lambda: OSError("gone"))
     assert finding.grade is Grade.WARN

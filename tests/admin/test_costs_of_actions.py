@@ -11,7 +11,7 @@ from django.test import Client
 from django_pgbus import task
 from django_pgbus.models import Delayed
 from django_pgbus.operations.actions import jobs as job_actions
-from django_pgbus.operations.doctor import queues as doctor_queues
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.operations.reporting import external
 from django_pgbus.storage.jobs.constraints import Constraints
 from tests.support import rows
@@ -45,7 +45,7 @@ def test_the_overview_and_the_doctor_mention_the_slots_of_a_paused_queue(admin_c
     pgbus("pause", "imports")
     actions = {alarm["code"]: alarm["action"] for alarm in admin_client.get("/admin/pgbus/").context["warnings"]}
     assert "pgbus release" in actions["paused_queue"]
-    assert ["pgbus release" in finding.remedy for finding in doctor_queues.check()] == [True]
+    assert ["pgbus release" in finding.remedy for finding in diagnose("queues")] == [True]
 
 
 def test_a_pause_does_not_mention_the_slots_of_other_queues(admin_client: Client) -> None:

@@ -546,12 +546,12 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
     monkeypatch.setattr(health.database, "long_transactions", lambda seconds: [held])
     monkeypatch.setattr(health.database, "tables", lambda: [bloated])
-    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: [mark_safe(EVIL)])
+    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: {mark_safe(EVIL): ""})
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())
 
 
 def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: ["shop.\udcff"])
+    monkeypatch.setattr(health.missing_code, "unknown_tasks", lambda: {"shop.\udcff": ""})
     assert "<strong>shop.\\udcff</strong>" in shown(admin_client).content.decode()
 
 

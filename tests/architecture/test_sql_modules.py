@@ -32,12 +32,12 @@ EXCEPTIONS = {
     # It has the fragments that the `sql` modules share.
     "storage/queues/fragments.py",
     # They show SQL to an operator, or recognise that of a job, and do not run it.
-    "admin/overview/tables.py",
     "operations/doctor/indexes.py",
     "operations/doctor/permissions.py",
     "operations/doctor/schema.py",
     "operations/doctor/sequences.py",
     "operations/doctor/vacuum.py",
+    "operations/reporting/health/database.py",
     "storage/postgres/session_state.py",
 }
 

@@ -27,6 +27,7 @@ from django_pgbus.checks import check_project
 from django_pgbus.observability import metrics
 from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.operations.doctor import brokers as doctor
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.operations.reporting.health import health_report
 from django_pgbus.runtime.plugins.findings import Grade
 from tests.support import rows
@@ -61,7 +62,7 @@ def a_relay(name="ledger", entries=5, claimed=2, **options):
 
 
 def problems():
-    return [(found.grade, found.where) for found in doctor.check() if found.grade is not Grade.OK]
+    return [(found.grade, found.where) for found in diagnose("brokers") if found.grade is not Grade.OK]
 
 
 def check_ids():
@@ -212,7 +213,7 @@ def test_the_doctor_reports_an_outage_without_secrets(configure, memory_broker):
     assert problems() == []
     with get_transport().outage(f"Bad token {SECRET}"):
         assert problems() == [(Grade.FAIL, "default")]
-        assert SECRET not in repr(list(doctor.check()))
+        assert SECRET not in repr(list(diagnose("brokers")))
 
 
 def test_the_doctor_reports_an_inbox_that_no_worker_reads(configure):
@@ -257,7 +258,7 @@ def test_the_doctor_follows_a_message_that_the_target_never_reads(configure):
     assert problems() == [(Grade.WARN, EAST.name)]
     transport.advance(2 * DAY)
     assert problems() == [(Grade.WARN, EAST.name)]
-    assert doctor.REMEDY_FOR_DELETED in [found.remedy for found in doctor.check()]
+    assert doctor.REMEDY_FOR_DELETED in [found.remedy for found in diagnose("brokers")]
 
 
 @pytest.mark.parametrize(("retention", "warns"), [(None, True), (31 * DAY, True), (7 * DAY, False)])

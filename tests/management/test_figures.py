@@ -12,7 +12,7 @@ from django.utils import timezone, translation
 
 from django_pgbus import Limit, Unique, circuit_breaker, enqueue_many, task
 from django_pgbus.models import Message, UniquenessKey
-from django_pgbus.operations.doctor import queues as doctor_queues
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.operations.reporting import formatting, notes
 from django_pgbus.storage.queues.stats import Count
 from tests.insights.rows import a_row
@@ -217,7 +217,7 @@ def test_a_queue_without_a_success_is_failing(admin_client, success, failure, ex
     (queue,) = document("status")["queues"]
     assert (queue["failing"], queue["state"]) == (expected, "parked")
     assert ("failing" in pgbus("status").out) is expected
-    assert [finding.grade for finding in doctor_queues.check()] == ["warn" if expected else "ok"]
+    assert [finding.grade for finding in diagnose("queues")] == ["warn" if expected else "ok"]
     shown = overview(admin_client)
     listed = admin_client.get(reverse("admin:pgbus_queuestate_changelist")).context["rows"]
     assert [row["status"] == "failing" for row in (*shown["queues"]["rows"], *listed)] == [expected] * 2
@@ -228,14 +228,14 @@ def test_a_paused_queue_is_not_failing():
     QueueStateFactory(queue="default", paused_at=rows.now())
     a_row("1 second", failed=1)
     assert [queue["failing"] for queue in document("status")["queues"]] == [False]
-    assert [finding.grade for finding in doctor_queues.check()] == ["ok"]
+    assert [finding.grade for finding in diagnose("queues")] == ["ok"]
 
 
 def test_a_worker_with_queues_in_an_unknown_syntax_serves_every_queue():
     WorkerFactory(queues="default: many")
     MessageFactory()
     assert [queue["state"] for queue in document("status")["queues"]] == ["working"]
-    assert [finding.grade for finding in doctor_queues.check()] == ["ok"]
+    assert [finding.grade for finding in diagnose("queues")] == ["ok"]
 
 
 def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
@@ -243,10 +243,10 @@ def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
     assert [str(count.cut_off()) for count in counts] == ["10,000+", "10,000+", "10,000"]
 
 
-@pytest.mark.parametrize(("jobs", "expected"), [(10_000, "has 10,000 job"), (10_001, "has 10,000+ job")])
+@pytest.mark.parametrize(("jobs", "expected"), [(10_000, "10,000 ready job"), (10_001, "10,000+ ready job")])
 def test_the_doctor_cuts_a_backlog_off_at_the_same_threshold(jobs, expected):
     enqueue_many(do_nothing, [((), {})] * jobs)
-    (finding,) = doctor_queues.check()
+    (finding,) = diagnose("queues")
     assert expected in finding.text
 
 

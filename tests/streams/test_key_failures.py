@@ -15,7 +15,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus.admin.streams.labels import stream_warnings
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, KeyLease, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
-from django_pgbus.operations.doctor import streams as doctor
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.operations.reporting.health import health_report
 from django_pgbus.operations.reporting.job_status import read_snapshot
 from django_pgbus.streams import groups, retry_entries, stats
@@ -284,7 +284,7 @@ def test_status_the_doctor_the_admin_and_mcp_name_the_group_and_the_error_but_no
     overview = admin_client.get("/admin/pgbus/")
     (alarm,) = [one for one in overview.context["warnings"] if one["code"] == "failing_key_function"]
     page = admin_client.get(alarm["url"]).content.decode()
-    findings = " ".join(one.text for one in doctor.check())
+    findings = " ".join(one.text for one in diagnose("streams"))
     for text in (*reports(), findings, alarm["text"], page, mcp_streams.holds(state, read_snapshot())[0]):
         assert "ledger/totals" in text
         assert "ValueError" in text

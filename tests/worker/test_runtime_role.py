@@ -12,6 +12,7 @@ from django.db import ProgrammingError, transaction
 from django_pgbus import recurring, schedule
 from django_pgbus.limits.admission_sql import FUNCTIONS
 from django_pgbus.operations.doctor import permissions, server_sql, vacuum
+from django_pgbus.operations.reporting.health import health_report
 from django_pgbus.runtime.plugins.findings import Grade
 from django_pgbus.schedules import doctor
 from django_pgbus.schedules.clock import rewind
@@ -210,6 +211,7 @@ def test_the_doctor_counts_the_connections_of_other_roles():
 
 
 def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
+    follow_the_doctor()
     monkeypatch.setattr(vacuum, "MAX_SNAPSHOT_AGE_TRANSACTIONS", 1)
     with sessions() as other:
         other.open()
@@ -219,5 +221,6 @@ def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
             execute("SELECT pg_current_xact_id()")
         with as_role():
             found = {one.subject: one for one in vacuum.transactions()}
+            assert health_report().oldest_transaction is not None  # The hidden age does not break `pgbus status`.
         other.commit()
         assert (found["snapshots"].grade, found["snapshots"].where) == (Grade.WARN, str(other.pid))

@@ -230,13 +230,7 @@ def _vacuum_row(table: TableStats) -> dict[str, Any]:
 def transaction_row(transaction: OpenTransaction) -> dict[str, Any]:
     """Return the row, including the SQL statement with which an operator can end the transaction."""
     name = formatting.printable(transaction.name)  # a prepared transaction's gid, or else the backend's process id
-    if transaction.prepared:
-        who = gettext("prepared transaction %(name)s")
-        literal = name.replace("'", "''")
-        ending_statement = f"ROLLBACK PREPARED '{literal}'"
-    else:
-        who = gettext("process %(name)s")
-        ending_statement = f"SELECT pg_terminate_backend({name})"
+    who = gettext("prepared transaction %(name)s") if transaction.prepared else gettext("process %(name)s")
     if transaction.holds_snapshot:
         harm = gettext("prevents vacuum from removing dead rows")
     else:
@@ -245,6 +239,6 @@ def transaction_row(transaction: OpenTransaction) -> dict[str, Any]:
         "who": who % {"name": name},
         "about": formatting.printable(transaction.about),
         "age": formatting.age(transaction.seconds),
-        "end": ending_statement,
+        "end": formatting.printable(transaction.ending_sql),
         "holds": harm,
     }

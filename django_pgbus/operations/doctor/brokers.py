@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, get_config
-from django_pgbus.brokers.stats import InboxHealth
 from django_pgbus.brokers.transports import BrokerStatus, Transport, get_transport
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import BrokerUnavailable
@@ -40,13 +39,12 @@ REMEDY_FOR_EXPIRING: Final = "Start the inbox's workers, or raise the limit with
 
 
 def check() -> Findings:
-    """Check every broker, inbox and relay."""
+    """Check every broker and relay. What workers have recorded about an inbox is a problem of `pgbus status`."""
     if not get_settings().BROKERS:
         yield Finding(Grade.OK, SUBJECT, "none configured")
         return
     for broker in get_config().brokers.values():
         yield from _broker_findings(broker)
-    yield from _inbox_findings()
     yield from _relayed_stream_findings()
 
 
@@ -307,39 +305,6 @@ def _is_nearly_expired(status: BrokerStatus) -> bool:
 
 
 # --- what the database reports --------------------------------------------------------------------------
-
-
-def _inbox_findings() -> Findings:
-    """Report what the workers have recorded in the database about each inbox. `report_age` is the age of that record."""
-    for inbox in stats.inboxes():
-        if inbox.lost:
-            yield _warn(
-                f"inbox {inbox.name!r} may have missed messages, because the broker lost data (noticed in the last day)",
-                REMEDY_FOR_LOST,
-                where=inbox.name,
-            )
-        if inbox.dropped:
-            yield _warn(
-                f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "
-                "(noticed in the last day)",
-                REMEDY_FOR_DELETED,
-                where=inbox.name,
-            )
-        if inbox.health is InboxHealth.NO_WORKER:
-            since = "" if inbox.report_age is None else f" for {age(inbox.report_age)}"
-            yield _fail(
-                f"no worker has read inbox {inbox.name!r}{since}",
-                "Start `manage.py runworker`. If it has --inboxes, include this inbox.",
-                where=inbox.name,
-            )
-        elif inbox.health is InboxHealth.FAILING:
-            yield _fail(
-                f"the workers of inbox {inbox.name!r} cannot use the broker: {inbox.error}",
-                "Check the broker, and the network and credentials of the workers' hosts.",
-                where=inbox.name,
-            )
-        else:
-            yield Finding(Grade.OK, SUBJECT, f"a worker reads inbox {inbox.name!r}", where=inbox.name)
 
 
 def _relayed_stream_findings() -> Findings:

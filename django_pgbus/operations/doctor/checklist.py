@@ -8,6 +8,7 @@ is reported as a finding, and the remaining checks still run.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache
 from typing import Final
 
@@ -28,16 +29,22 @@ from django_pgbus.operations.doctor import (
     server,
     server_settings,
     streams,
-    tasks,
     vacuum,
     workers,
 )
+from django_pgbus.operations.reporting.health import HealthReport
 from django_pgbus.runtime.plugins.findings import Check, Finding, Findings, Grade, first_line
 from django_pgbus.schedules import doctor as schedules_doctor
 from django_pgbus.storage.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
 from django_pgbus.workflows import doctor as workflows_doctor
 
 STATEMENT_TIMEOUT_SECONDS: Final = 5.0
+
+
+def _all_clear(subject: str, text: str) -> Check:
+    """Return the check of a subject that only `pgbus status` examines. Any of its problems replaces this finding."""
+    return lambda: iter([Finding(Grade.OK, subject, text)])
+
 
 # The checks that need the database, by the subject under which their findings are printed.
 CHECKS: Final[dict[str, Check]] = {
@@ -51,12 +58,12 @@ CHECKS: Final[dict[str, Check]] = {
     "notifications": server.notifications,
     "connections": connection_limits.check,
     "workers": workers.versions,
-    "heartbeats": workers.heartbeats,
+    "heartbeats": _all_clear("heartbeats", "no worker is unresponsive"),
     "queues": queues.check,
     "features": workers.required_features,
-    "dead letters": problems.dead_letters,
-    "locks": problems.locks,
-    "tasks": tasks.check,
+    "dead letters": _all_clear("dead letters", "none"),
+    "locks": _all_clear("locks", "no key is stuck or halted, and no circuit breaker shows an outage"),
+    "tasks": _all_clear("tasks", "the tasks of the waiting jobs can be imported"),
     "events": events_doctor.check,
     "workflows": workflows_doctor.check,
     "schedules": schedules_doctor.check,
@@ -92,13 +99,18 @@ def _examine_database(alias: str) -> Findings:
         text = f"cannot connect to alias {alias!r}: {first_line(error)}"
         yield Finding(Grade.FAIL, "database", text, "Check DATABASES.")
     else:
-        # The problems that `pgbus status` reports are added to each check's findings, but read only once.
-        read_problems = cache(problems.read)
-        for subject, check in CHECKS.items():
-            yield from problems.merged(subject, _run_check(subject, check), read_problems)
+        read_report = cache(problems.read)
+        for subject in CHECKS:
+            yield from diagnose(subject, read_report)
     finally:
         close(connection)
         connections[alias] = callers_connection
+
+
+def diagnose(subject: str, read_report: Callable[[], HealthReport | Exception] = problems.read) -> Findings:
+    """Return the findings of a subject's check, and the problems that `pgbus status` reports about that subject."""
+    findings = _run_check(subject, CHECKS[subject])
+    return problems.with_problems(subject, list(findings), read_report()) if subject in problems.SUBJECTS else findings
 
 
 def _run_check(subject: str, check: Check) -> Findings:

@@ -18,7 +18,7 @@ from django_pgbus.brokers.remote import is_outbox
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.operations.reporting.health import age
 from django_pgbus.operations.reporting.job_status import SystemSnapshot, read_snapshot
-from django_pgbus.operations.reporting.streams import describe_dropped, explain_blockers, explain_key_failure
+from django_pgbus.operations.reporting.streams import describe_dropped, explain_blockers
 from django_pgbus.runtime.plugins.findings import Finding, Grade
 from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
@@ -54,7 +54,6 @@ def check() -> Iterator[Finding]:
         *_halted_groups(stored_streams),
         *_inactive_groups(stored_streams, snapshot),
         *_stalled_groups(stored_streams, snapshot),
-        *_key_failures(stored_streams),
         *_groups_never_run(stored_streams, snapshot),
         *_undeclared_streams(),
         *_groups_holding_back_retention(stored_streams),
@@ -176,7 +175,7 @@ def _read_cursors(group_ids: list[int]) -> list[Any]:
 
 
 def _inactive_groups(stored_streams: list[StreamState], snapshot: SystemSnapshot) -> Iterator[Finding]:
-    """Report consumer groups that are not declared in code, are paused, have no worker, or back off."""
+    """Report consumer groups that are not declared in code, have no worker, or back off."""
     never_run_names = _migrated_but_never_run()
     for stream in stored_streams:
         if stream.more_groups:
@@ -205,17 +204,9 @@ def _why_inactive(
             _undeclared_remedy(stream_name, group, was_never_run=was_never_run),
             where=name,
         )
-    if group.paused:
-        return Finding(
-            Grade.WARN,
-            "streams",
-            f"{name} is paused, {_entries_behind(group)}",
-            f"Run `manage.py pgbus resume --stream {name}`, or resume it on the Streams page of the admin.",
-            where=name,
-        )
 
-    # `_groups_never_run()` and `_halted_groups()` report these.
-    if was_never_run or group.halt_reason is not None:
+    # `pgbus status`, `_groups_never_run()` and `_halted_groups()` report these.
+    if group.paused or was_never_run or group.halt_reason is not None:
         return None
 
     # A stalled group has work to do even if no unhandled entries are counted for it.
@@ -361,25 +352,6 @@ def _dropped_entries(stored_streams: list[StreamState]) -> Iterator[Finding]:
                 "To lose no more, let the group catch up, or choose Keep unhandled entries on the stream's admin page."
             )
             yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, where=name)
-
-
-def _key_failures(stored_streams: list[StreamState]) -> Iterator[Finding]:
-    """Report groups whose `key` function has failed. The entries for which it fails all get one shared key."""
-    for group in _groups_of(stored_streams):
-        failure = group.key_failure
-        if failure is None:
-            continue
-
-        with override(None):  # The doctor writes only English.
-            text = explain_key_failure(failure, age)
-        yield Finding(
-            Grade.WARN,
-            "streams",
-            text.removesuffix("."),
-            "Correct the function, or return None for an entry that needs no order. The worker's log has the traceback. "
-            "The warning stays while an entry waits under the shared key.",
-            where=failure.name,
-        )
 
 
 def _groups_holding_back_retention(stored_streams: list[StreamState]) -> Iterator[Finding]:

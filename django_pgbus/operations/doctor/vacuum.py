@@ -79,7 +79,7 @@ def _table_findings(table: Any) -> Findings:
 
 
 def transactions() -> Findings:
-    """Check for long-running transactions and for old snapshots that block vacuum."""
+    """Check for old snapshots that block vacuum. A long transaction is a problem of `pgbus status`."""
     holders = health_sql.TRANSACTIONS.rows()  # oldest first
 
     # Without pg_read_all_stats, an old transaction of another role goes unnoticed, so each "ok" mentions those.
@@ -87,18 +87,9 @@ def transactions() -> Findings:
     if hidden := sum(holder.seconds is None for holder in holders):
         caveat = f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)"
 
-    yield _oldest_transaction_finding(holders, caveat)
+    seconds = max((holder.seconds for holder in holders if _has_known_age(holder)), default=0)
+    yield Finding(Grade.OK, "transactions", f"the oldest is {seconds:.0f} s old{caveat}")
     yield _oldest_snapshot_finding(holders, caveat)
-
-
-def _oldest_transaction_finding(holders: Sequence[Any], caveat: str) -> Finding:
-    oldest = next((holder for holder in holders if _has_known_age(holder)), None)
-    seconds = 0 if oldest is None else oldest.seconds
-    if oldest is None or seconds <= MAX_TRANSACTION_AGE_SECONDS:
-        return Finding(Grade.OK, "transactions", f"the oldest is {seconds:.0f} s old{caveat}")
-
-    text = f"{_describe(oldest)} has been open for {seconds:.0f} s: jobs may be waiting for keys that it has locked"
-    return Finding(Grade.WARN, "transactions", text, _remedy(oldest), where=oldest.name)
 
 
 def _oldest_snapshot_finding(holders: Sequence[Any], caveat: str) -> Finding:
@@ -107,7 +98,7 @@ def _oldest_snapshot_finding(holders: Sequence[Any], caveat: str) -> Finding:
         return Finding(Grade.OK, "snapshots", f"no old snapshot blocks vacuum{caveat}")
 
     worst = max(old_holders, key=lambda holder: holder.behind)
-    text = f"{_describe(worst)} holds back vacuum by {worst.behind:,} transactions"
+    text = f"{worst.kind} {worst.name} ({worst.text}) holds back vacuum by {worst.behind:,} transactions"
     return Finding(Grade.WARN, "snapshots", text, f"Dead rows stay until it ends. {_remedy(worst)}", where=worst.name)
 
 
@@ -120,10 +111,6 @@ def _is_too_old(holder: Any) -> bool:
     if _has_known_age(holder):
         return bool(holder.seconds > MAX_TRANSACTION_AGE_SECONDS)
     return bool(holder.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS)
-
-
-def _describe(holder: Any) -> str:
-    return f"{holder.kind} {holder.name} ({holder.text})"
 
 
 def _remedy(holder: Any) -> str:

@@ -17,8 +17,9 @@ from django.utils import timezone
 
 import django_pgbus
 from django_pgbus.operations.doctor import checklist as doctor
-from django_pgbus.operations.doctor import connection_limits, queues, server_settings, tasks
+from django_pgbus.operations.doctor import connection_limits, server_settings
 from django_pgbus.operations.doctor import project as doctor_project
+from django_pgbus.operations.reporting.health import health_report, missing_code, queues
 from django_pgbus.runtime.plugins.findings import Finding, Grade, as_document
 from django_pgbus.worker.connection_budget import EXTRA_CONNECTIONS_PER_WORKER
 from django_pgbus.worker.models import Worker
@@ -32,6 +33,7 @@ from tests.support.factories import (
     IdleWorkerFactory,
     NoopMessageFactory,
     QueueStateFactory,
+    RunningMessageFactory,
     SubscriptionFactory,
 )
 
@@ -59,8 +61,6 @@ def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
         "tables: ",
         "notifications: arrive on alias 'default'",
         f"workers: 1 running, all of version {django_pgbus.__version__}",
-        "queues: 1 running worker(s), serving 1 queue(s) with jobs",
-        "tasks: all 1 task(s) with waiting jobs",
         "autovacuum: on",
         "has all privileges that a worker needs",
     ):
@@ -114,7 +114,7 @@ def test_a_warning_does_not_change_the_exit_code(healthy, monkeypatch):
     NoopMessageFactory()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
-    assert "warn  queues: 'default' is paused, 1 job(s) waiting" in out.getvalue()
+    assert "warn  queues: Queue default: 1 ready job" in out.getvalue()
 
 
 def test_a_check_that_cannot_run_is_reported_and_the_others_still_run(healthy, monkeypatch):
@@ -204,8 +204,27 @@ def test_a_queue_with_work_and_no_living_worker_fails(healthy):
     Worker.objects.filter(pk=gone.pk).update(beat_at=gone.started_at - timedelta(minutes=5))
 
     found = complaint("queues", "mail")
-    assert (found.grade, found.text) == (Grade.FAIL, "'mail' has 1 job(s) and no running worker")
-    assert "--queues 'mail'" in found.remedy
+    assert found.grade is Grade.FAIL
+    assert "--queues mail" in found.remedy
+
+
+def test_without_any_worker_each_queue_is_named_once(healthy):
+    Worker.objects.all().delete()
+    NoopMessageFactory(queue="mail")
+    NoopMessageFactory(queue="sms")
+
+    found = [(one.grade, one.subject, one.where) for one in complaints()]
+    assert found == [(Grade.FAIL, "queues", "mail"), (Grade.FAIL, "queues", "sms")]
+
+
+@pytest.mark.parametrize(("paused_at", "grade"), [(None, Grade.FAIL), ("2026-01-01T00:00Z", Grade.WARN)])
+def test_a_running_job_needs_a_worker_only_for_the_doctor(healthy, paused_at, grade):
+    Worker.objects.update(queues="default: 1")
+    RunningMessageFactory(queue="mail")
+    QueueStateFactory(queue="mail", paused_at=paused_at)
+
+    assert complaint("queues", "mail").grade is grade
+    assert "mail" not in [problem.where for problem in health_report().problems]
 
 
 def test_a_stopping_worker_serves_no_queue(healthy):
@@ -218,11 +237,11 @@ def test_a_stopping_worker_serves_no_queue(healthy):
 
 def test_due_delayed_jobs_count_as_waiting_for_a_worker(healthy):
     Worker.objects.all().delete()
-    for queue, minutes in ("due", -1), ("later", 60):
-        due = timezone.now() + timedelta(minutes=minutes)
+    for queue, seconds in ("due", -1), ("later", 3600):
+        due = timezone.now() + timedelta(seconds=seconds)
         DelayedFactory(queue=queue, task=noop.module_path, payload="{}", due_at=due)
 
-    assert [one.where for one in complaints("queues")] == ["due"]
+    assert [(one.grade, one.where) for one in complaints("queues")] == [(Grade.FAIL, "due")]
 
 
 def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
@@ -231,11 +250,8 @@ def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
     NoopMessageFactory(queue="mails")
     NoopMessageFactory(queue="shard2")
 
-    assert (
-        complaint("queues", "mails").text
-        == "'mails' has 1 job(s) and no running worker; did you mean 'mail', which has one?"
-    )
-    assert complaint("queues", "shard2").text == "'shard2' has 1 job(s) and no running worker"
+    assert "Did you mean mail," in complaint("queues", "mails").text
+    assert "shard1" not in complaint("queues", "shard2").text
 
 
 @pytest.mark.parametrize(
@@ -265,7 +281,7 @@ def test_a_paused_queue_and_a_worker_without_notifications_are_named(healthy):
     IdleWorkerFactory(name="deaf one", listening=False)
     QueueStateFactory(queue="mail", paused_at="2026-01-01T00:00Z", paused_by="ann")
 
-    assert complaint("queues", "mail").text == "'mail' is paused by ann, 1 job(s) waiting"
+    assert "paused by ann" in complaint("queues", "mail").text
     assert "not receiving notifications" in complaint("workers", "deaf one").text
 
 
@@ -323,8 +339,8 @@ def test_a_missing_task_fails_the_check_with_its_job_count(healthy):
     DelayedFactory(queue="q", task="nowhere.at.all", payload="{}", due_at="2099-01-01T00:00Z")
 
     gone, nowhere = complaint("tasks", "tests.storage.jobs.gone"), complaint("tasks", "nowhere.at.all")
-    assert gone.text.startswith("tests.storage.jobs.gone has 3 waiting job(s) and cannot be imported: ")
-    assert nowhere.text.startswith("nowhere.at.all has 1 waiting job(s) and cannot be imported: ")
+    assert "3 job(s): " in gone.text
+    assert "1 job(s): " in nowhere.text
     assert gone.grade is nowhere.grade is Grade.FAIL
 
 
@@ -336,14 +352,14 @@ def test_code_that_exits_on_import_does_not_end_a_check(healthy):
     assert complaint("events", "tests.admin.exits.handler").grade is Grade.WARN
 
 
-def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(tasks, "MAX_FINDINGS", 2)
-    for number in range(5):
-        NoopMessageFactory(task=f"tests.storage.jobs.gone{number}")
+def test_the_doctor_looks_further_for_missing_tasks_than_status(healthy, monkeypatch):
+    monkeypatch.setattr(missing_code, "TASK_SAMPLE_ROWS", 1)
+    monkeypatch.setattr(missing_code, "MAX_TASK_PATHS", 1)
+    paths = [f"tests.storage.jobs.gone{number}" for number in range(5)]
+    for path in paths:
+        NoopMessageFactory(task=path)
 
-    found = [one.text for one in complaints()]
-    assert len(found) == 3
-    assert found[-1] == "3 more tasks cannot be imported; they have 3 waiting job(s)"
+    assert [(one.grade, one.where) for one in complaints()] == [(Grade.FAIL, path) for path in paths]
 
 
 def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):

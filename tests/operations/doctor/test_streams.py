@@ -170,7 +170,11 @@ def test_a_paused_group_is_named(look: Look) -> None:
     a_stream(entries=2)
     a_group()
     groups.pause("ledger", "totals")
-    assert "ledger/totals is paused, 2 entries behind" in only(look(), "paused")[1]
+    a_group(group="mail")
+    groups.pause("ledger", "mail")
+    found = look()
+    for name in ("ledger/totals", "ledger/mail"):
+        assert only(found, f"resume --stream {name}")[0] == Grade.WARN
 
 
 class TestStalled:

@@ -6,6 +6,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.operations.doctor import vacuum
+from django_pgbus.operations.reporting.health import database
 from django_pgbus.runtime.plugins.findings import Grade
 from tests.operations.doctor.support import complaint, complaints
 from tests.operations.doctor.support import healthy as healthy
@@ -60,6 +61,7 @@ def test_a_table_without_its_fillfactor_is_named(healthy):
 @pytest.fixture
 def impatient(monkeypatch):
     monkeypatch.setattr(vacuum, "MAX_TRANSACTION_AGE_SECONDS", -1.0)
+    monkeypatch.setattr(database, "MAX_TRANSACTION_AGE_SECONDS", -1.0)
 
 
 def test_an_old_transaction_and_its_snapshot_are_named(healthy, impatient):
@@ -71,7 +73,7 @@ def test_an_old_transaction_and_its_snapshot_are_named(healthy, impatient):
         reader.roll_back()
 
     assert found["transactions"].where == found["snapshots"].where == str(reader.pid)
-    assert f"session {reader.pid}" in found["transactions"].text
+    assert f"pg_terminate_backend({reader.pid})" in found["transactions"].remedy
     assert f"pg_terminate_backend({reader.pid})" in found["snapshots"].remedy
 
 

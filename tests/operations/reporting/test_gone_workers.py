@@ -8,7 +8,7 @@ import pytest
 from django.test import Client
 
 from django_pgbus.models import Subscription, Worker
-from django_pgbus.operations.doctor import workers as doctor_workers
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.operations.reporting.health import health_report
 from django_pgbus.runtime.plugins.findings import Grade
 from tests.support import rows
@@ -49,8 +49,8 @@ def test_a_replaced_worker_is_a_note_everywhere(admin_client: Client) -> None:
     assert (status["health"], status["unresponsive_workers"]) == ("OK", 1)
     assert ["killed" in note for note in status["notes"]] == [True]
 
-    (finding,) = doctor_workers.heartbeats()
-    assert (finding.grade, "killed" in finding.text) == (Grade.OK, True)
+    found = [(finding.grade, "killed" in finding.text) for finding in diagnose("heartbeats")]
+    assert found == [(Grade.OK, True), (Grade.OK, False)]
 
     overview = admin_client.get("/admin/pgbus/").context
     assert (overview["warnings"], overview["marked"]) == ([], [])
@@ -78,7 +78,7 @@ def test_a_worker_stays_a_problem_while_it_holds_work(work: str) -> None:
     else:
         EntryExceptionFactory(group=group, status="running", token=worker.id, until=worker.beat_at)
     assert "unresponsive_workers" in codes()
-    assert [finding.grade for finding in doctor_workers.heartbeats()] == [Grade.WARN]
+    assert [finding.grade for finding in diagnose("heartbeats")] == [Grade.WARN]
 
 
 def test_work_that_only_a_gone_worker_served_stays_a_problem() -> None:

@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 from django_pgbus import apause_queue, aresume_queue, pause_queue, resume_queue, task
 from django_pgbus.limits import promoting
 from django_pgbus.models import QueueState
-from django_pgbus.operations.doctor import workload_sql
+from django_pgbus.operations.doctor.checklist import diagnose
 from django_pgbus.storage.queues import stats
 from django_pgbus.testing import run_enqueued
 from tests.support import constrained
@@ -105,10 +105,11 @@ class TestTimedPause:
     def test_the_doctor_reports_a_timed_pause_only_while_it_lasts(self):
         nothing.enqueue()
         pause_queue("default", until=HOUR)
-        (row,) = workload_sql.BACKLOGS.rows(counted=10)
-        assert (row.paused_at, row.paused_until) == (pause().at, pause().until)
+        (paused,) = diagnose("queues")
+        assert paused.grade == "warn"
+        assert f"{pause().until:%Y-%m-%d %H:%M:%S}" in paused.text
         pass_time(2)
-        assert workload_sql.BACKLOGS.row(counted=10).paused_at is None
+        assert [finding.grade for finding in diagnose("queues")] == ["fail"]  # No worker serves it.
 
 
 class TestCommitted:

@@ -33,6 +33,12 @@ class OpenTransaction:
     seconds: float
     holds_snapshot: bool  # While this is true, vacuum cannot remove newer dead rows from any table.
 
+    @property
+    def ending_sql(self) -> str:
+        """Return the statement with which an operator ends the transaction."""
+        quoted_name = self.name.replace("'", "''")
+        return f"ROLLBACK PREPARED '{quoted_name}'" if self.prepared else f"SELECT pg_terminate_backend({self.name})"
+
 
 def long_transactions(seconds: float = MAX_TRANSACTION_AGE_SECONDS) -> list[OpenTransaction]:
     """Return this database's transactions that have been open for more than `seconds`, oldest first."""
@@ -45,8 +51,8 @@ def long_transactions(seconds: float = MAX_TRANSACTION_AGE_SECONDS) -> list[Open
             holds_snapshot=row.holds_snapshot,
         )
         for row in sql.TRANSACTIONS.rows()
-        # The other rows are replication slots and standbys.
-        if row.kind in {"session", "prepared transaction"} and row.seconds > seconds
+        # The other rows are replication slots and standbys. Another role's session may hide its age.
+        if row.kind in {"session", "prepared transaction"} and (row.seconds or 0.0) > seconds
     ]
 
 
@@ -69,7 +75,7 @@ def transaction_problems(transactions: Sequence[OpenTransaction]) -> Iterator[Pr
             code="long_transaction",
             subject=gettext("Database"),
             cause=cause % {"age": age(transaction.seconds), "name": transaction.name, "about": transaction.about},
-            action=gettext("End it, to release its locks."),
+            action=gettext("End it, to release its locks: %(command)s") % {"command": transaction.ending_sql},
             page="database",
             where=transaction.name,
         )

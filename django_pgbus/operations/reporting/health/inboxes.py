@@ -16,7 +16,7 @@ def problems(inbox: InboxStats) -> Iterator[Problem]:
     """Yield the problems of one inbox."""
     if inbox.health is InboxHealth.NO_WORKER:
         cause = gettext("No running worker reads it.")
-        action = gettext("Start one with manage.py runworker.")
+        action = gettext("Start one with manage.py runworker. If it has --inboxes, include this inbox.")
         yield _inbox_problem(inbox, code="unserved_inbox", cause=cause, action=action)
     elif inbox.health is InboxHealth.FAILING:
         cause = gettext("It has failed for %(age)s (%(error)s).")
@@ -27,6 +27,7 @@ def problems(inbox: InboxStats) -> Iterator[Problem]:
     if inbox.lost or inbox.dropped:  # Both cover the last day.
         # If the broker has lost data, and not just deleted old messages, the cause already includes the advice.
         action = "" if inbox.lost else gettext("If something is missing, rewind the sending relays.")
+        action = f"{action} {gettext('The inbox skips the messages that it already has.')}".lstrip()
         yield _inbox_problem(inbox, code="dropped_messages", cause=dropped_text(inbox), action=action)
 
 

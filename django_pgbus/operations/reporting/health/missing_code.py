@@ -20,27 +20,36 @@ from django_pgbus.operations.reporting.health import sql
 from django_pgbus.operations.reporting.health.problem import Problem, search_query
 from django_pgbus.operations.reporting.health.wording import list_names
 from django_pgbus.runtime.execution.runnable import kind_of, load_path
+from django_pgbus.runtime.plugins.findings import first_line
 from django_pgbus.storage.queues.stats import Count
 from django_pgbus.storage.releases.needs import Need
 
 # How many of each job table's oldest rows are checked for tasks that cannot be imported.
 TASK_SAMPLE_ROWS: Final = 500
+STRICT_TASK_SAMPLE_ROWS: Final = 10_000
 MAX_TASK_PATHS: Final = 50
 
 
-def unknown_tasks() -> list[str]:
-    """Return the task paths of the oldest waiting jobs that this process cannot import."""
-    paths = []
-    for row in sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)[:MAX_TASK_PATHS]:
+def unknown_tasks(*, strict: bool = False) -> dict[str, str]:
+    """
+    Return the task paths of the oldest waiting jobs that this process cannot import, each with its details in English.
+
+    Only the doctor's `strict` report shows the details, because an error's message may contain a secret.
+    """
+    sample_size = STRICT_TASK_SAMPLE_ROWS if strict else TASK_SAMPLE_ROWS
+    rows = sql.TASKS.rows(rows=sample_size)
+    details_by_path = {}
+    for row in rows if strict else rows[:MAX_TASK_PATHS]:
         try:
             load_path(row.task, kind_of(row.topic))
-        except (Exception, SystemExit):  # Importing a user's module can raise anything.
-            paths.append(row.task)
-    return paths
+        except (Exception, SystemExit) as error:  # Importing a user's module can raise anything.
+            jobs = sum(other.jobs for other in rows if other.task == row.task)  # There is a row for each kind of job.
+            details_by_path[row.task] = f"{Count(jobs, more=jobs >= sample_size)} job(s): {first_line(error)}"
+    return details_by_path
 
 
 def problems(
-    awaited: Sequence[AwaitedCode], parked: Mapping[str, Parked], unknown_paths: Sequence[str]
+    awaited: Sequence[AwaitedCode], parked: Mapping[str, Parked], unknown_paths: Mapping[str, str], *, strict: bool
 ) -> Iterator[Problem]:
     """
     Yield the problems of jobs that wait for new code or a newer pgbus, or whose tasks cannot be imported.
@@ -58,9 +67,10 @@ def problems(
             yield _missing_feature_problem(jobs_that_need_feature)
 
     reported_paths = {code.need.name for code in awaited}
-    for path in unknown_paths:
-        if path not in reported_paths:
-            yield _unknown_task_problem(path)
+    for path, details in unknown_paths.items():
+        # The doctor checks the code that is being deployed, which must have the task even if its jobs can wait.
+        if strict or path not in reported_paths:
+            yield _unknown_task_problem(path, details if strict else "")
 
 
 def _awaited_code_problem(code: AwaitedCode) -> Problem:
@@ -72,6 +82,7 @@ def _awaited_code_problem(code: AwaitedCode) -> Problem:
         action="" if is_deployed else gettext("Deploy its code, or cancel the jobs."),
         page="blockedexecution",
         query=_jobs_query(code.need) + "&waits_for=feature",
+        where=code.queue,
     )
 
 
@@ -104,12 +115,14 @@ def _missing_feature_problem(jobs: Count) -> Problem:
     )
 
 
-def _unknown_task_problem(path: str) -> Problem:
+def _unknown_task_problem(path: str, details: str) -> Problem:
+    cause = gettext("The task has waiting jobs, but cannot be imported on this server.")
     return Problem(
         code="unknown_task",
         subject=list_names([path]),
-        cause=gettext("The task has waiting jobs, but cannot be imported on this server."),
+        cause=f"{cause} {details}".rstrip(),
         action=gettext("Deploy its code, or cancel the jobs."),
         page="message",
         query=search_query(path),
+        where=path,
     )

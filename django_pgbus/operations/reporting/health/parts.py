@@ -98,7 +98,7 @@ class Readings:
     inboxes: Sequence[InboxStats] | None = None
     troubled_schedules: Sequence[schedules.TroubledSchedules] | None = None
     likely_renames: Sequence[Lookalike] | None = None
-    unknown_tasks: Sequence[str] | None = None  # import paths, such as "shop.tasks.removed"
+    unknown_tasks: Mapping[str, str] | None = None  # by import path, such as "shop.tasks.removed"
     rates: Mapping[str, float] | None = None  # runs per second, by queue
     tables: Sequence[TableStats] | None = None
     transactions: Sequence[database.OpenTransaction] | None = None

@@ -43,7 +43,7 @@ class Problem:
     query: str = ""  # appended to that page's URL, such as "?state=late" or "#stopped"
     _: KW_ONLY
     retry: str = ""  # appended to the page's URL instead, to reach the confirmation of a retry
-    where: str = ""  # such as "mail"; the doctor matches it with its own findings, so as not to report it twice
+    where: str = ""  # the affected object, such as "mail", for the doctor's JSON
 
     @classmethod
     def about(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from django.utils.translation import gettext, ngettext
@@ -28,31 +30,39 @@ def service_problems(
     workers: Sequence[WorkerStats],
     *,
     name_workers: bool,
+    strict: bool,
 ) -> Iterator[Problem]:
     """
     Yield the problems of queues that have no worker, or whose workers do not keep up.
 
     `name_workers` is off for a user who may not view workers.
     """
-    waiting_queues = [queue for queue in queues if _needs_worker(queue)]
+    waiting_queues = [queue for queue in queues if _needs_worker(queue, strict=strict)]
+    has_workers = any(worker.takes_jobs and worker.queues for worker in workers)
 
     # If no worker serves any queue, say that once and not for each queue.
-    if not any(worker.takes_jobs and worker.queues for worker in workers):
+    if not has_workers and not (strict and waiting_queues):
         yield _no_workers_problem(waiting_queues, page="worker" if name_workers else "queuestate")
         return
 
+    served_names = {name for worker in workers if worker.takes_jobs for name in worker.queue_names}
+    served_names |= {queue.name for queue in waiting_queues if serving(queue.name, workers)}
     for queue in waiting_queues:
         queue_workers = serving(queue.name, workers)
         # A queue that has no worker, but only overdue jobs, is reported as overdue instead.
-        if queue.ready and not queue_workers:
-            yield _unserved_queue_problem(queue, _last_worker_of(queue, workers) if name_workers else None)
+        if (queue.ready or strict) and not queue_workers:
+            yield _unserved_queue_problem(
+                queue, _last_worker_of(queue, workers) if name_workers else None, served_names
+            )
         else:
             yield from _delay_problems(queue, queue_workers)
-    yield from _subscription_problems(subscriptions, workers)
+    if has_workers:
+        yield from _subscription_problems(subscriptions, workers)
 
 
-def _needs_worker(queue: QueueStats) -> bool:
-    return not queue.paused and (bool(queue.ready) or _is_overdue(queue))
+def _needs_worker(queue: QueueStats, *, strict: bool) -> bool:
+    is_running_or_due = bool(queue.running) or _overdue_seconds(queue) > 0
+    return not queue.paused and (bool(queue.ready) or _is_overdue(queue) or (strict and is_running_or_due))
 
 
 def _is_overdue(queue: QueueStats) -> bool:
@@ -86,11 +96,29 @@ def _last_worker_of(queue: QueueStats, workers: Sequence[WorkerStats]) -> Worker
     return min(former_workers, key=lambda worker: worker.silent_for, default=None)
 
 
-def _unserved_queue_problem(queue: QueueStats, last_worker: WorkerStats | None) -> Problem:
+def _unserved_queue_problem(queue: QueueStats, last_worker: WorkerStats | None, served_names: Iterable[str]) -> Problem:
     cause = gettext("%(backlog)s, and no running worker serves the queue.") % {"backlog": _describe_backlog(queue)}
     if last_worker is not None:
         cause += " " + gettext("It was last served by %(worker)s.") % {"worker": last_worker.label}
-    return _queue_problem(queue, code="unserved_queue", cause=cause, action=gettext("Start a worker for it."))
+    action = gettext("Start a worker for it: %(command)s")
+    action %= {"command": f"manage.py runworker --queues {shlex.quote(queue.name)}"}
+    if similar_names := sorted(name for name in served_names if looks_like(queue.name, name)):
+        hint = gettext("Did you mean %(queue)s, which has a worker? Then correct the task's queue_name or --queues.")
+        cause += " " + hint % {"queue": similar_names[0]}
+    return _queue_problem(queue, code="unserved_queue", cause=cause, action=action)
+
+
+def looks_like(name: str, other: str) -> bool:
+    """Return whether two names differ by one added, missing or wrong letter, or by two swapped adjacent letters."""
+    # Names that differ only in digits, such as shard1 and shard2, are not typos.
+    if re.sub(r"\d", "", name) == re.sub(r"\d", "", other):
+        return False
+
+    # Drop the beginning that they share, so that the typo is at the start of the rest.
+    while name and other and name[0] == other[0]:
+        name, other = name[1:], other[1:]
+    has_swapped_letters = name[:2] == other[:2][::-1] and name[2:] == other[2:]
+    return has_swapped_letters or name[1:] in {other, other[1:]} or name == other[1:]
 
 
 def _delay_problems(queue: QueueStats, queue_workers: Sequence[WorkerStats]) -> Iterator[Problem]:
@@ -130,10 +158,12 @@ def _subscription_problems(
         )
 
 
-def pause_problems(queues: Sequence[QueueStats], slots_by_queue: Mapping[str, HeldSlots]) -> Iterator[Problem]:
+def pause_problems(
+    queues: Sequence[QueueStats], slots_by_queue: Mapping[str, HeldSlots], *, strict: bool
+) -> Iterator[Problem]:
     """Yield a problem for each paused queue that has jobs, and warn if they hold concurrency slots meanwhile."""
     for queue in queues:
-        if not _has_paused_backlog(queue):
+        if not (_has_paused_backlog(queue) or (strict and queue.paused and queue.running)):
             continue
 
         if queue.paused_by:
@@ -141,6 +171,8 @@ def pause_problems(queues: Sequence[QueueStats], slots_by_queue: Mapping[str, He
         else:
             cause = gettext("%(backlog)s. The queue is paused.")
         cause %= {"person": queue.paused_by, "backlog": _describe_backlog(queue)}
+        if queue.paused_until:
+            cause += " " + gettext("Paused until %(time)s.") % {"time": f"{queue.paused_until:%Y-%m-%d %H:%M:%S%z}"}
 
         action = gettext("Resume it to run its jobs.")
         if queue.name in slots_by_queue:
@@ -171,7 +203,10 @@ def _queue_problem(queue: QueueStats, *, code: str, cause: str, action: str) -> 
 
 
 def _describe_backlog(queue: QueueStats) -> str:
-    """Return the start of a sentence about the queue's ready jobs, or about its delayed ones if none is ready."""
+    """Return the start of a sentence about the queue's ready jobs, or else about its running or delayed ones."""
+    if queue.running and not queue.ready and not queue.delayed:
+        text = ngettext("%(number)s unfinished job", "%(number)s unfinished jobs", queue.running.number)
+        return text % {"number": formatting.count(queue.running)}
     if not queue.ready:
         text = ngettext("%(number)s delayed job waiting", "%(number)s delayed jobs waiting", queue.delayed.number)
         return text % {"number": formatting.count(queue.delayed)}

@@ -92,22 +92,27 @@ class FailedPart(NamedTuple):
     error_class: str
 
 
-def health_report(dead_within: timedelta | None = None) -> HealthReport:
+def health_report(dead_within: timedelta | None = None, *, strict: bool = False) -> HealthReport:
     """
     Return the health report in English. The number of queries is bounded, and a failed one does not prevent the others.
 
     With `dead_within`, older dead letters of jobs and streams are not reported. A key that is halted by such an old dead
     letter is still reported.
+
+    `strict` is for the doctor, which runs once and may stop a deploy. It reads more jobs, names each queue and group on
+    its own, and reports a queue without a worker at once. A monitor would then raise an alarm at every restart.
     """
     parts = dict(PARTS)
+    if strict:
+        parts["unknown"] = replace(parts["unknown"], read=lambda: missing_code.unknown_tasks(strict=True))
     if dead_within is not None:
         parts["dead"] = replace(parts["dead"], read=lambda: dead_letters.dead_tasks(dead_within))
         parts["alarms"] = replace(parts["alarms"], read=lambda: stream_stats.alarms(dead_within))
-    readings, failed_parts = _read(parts)
+    readings, failed_parts = _read(parts, tolerated=Exception if strict else DatabaseError)
 
     # `override()` is not used as a decorator, because all threads would then share its record of the previous language.
     with override(None):
-        problems = find_problems(readings)
+        problems = find_problems(readings, strict=strict)
         problems += [_unreadable_problem(failed) for failed in failed_parts]
         notes = list(_notes(readings))
 
@@ -124,7 +129,7 @@ def health_report(dead_within: timedelta | None = None) -> HealthReport:
     )
 
 
-def _read(parts: Mapping[str, Part]) -> tuple[Readings, list[FailedPart]]:
+def _read(parts: Mapping[str, Part], tolerated: type[Exception]) -> tuple[Readings, list[FailedPart]]:
     """Run each part's query. Return the results, and the parts whose query has failed."""
     results: dict[str, Any] = {}
     failed_parts = []
@@ -134,8 +139,8 @@ def _read(parts: Mapping[str, Part]) -> tuple[Readings, list[FailedPart]]:
                 # A savepoint, so that the caller's transaction survives a failure.
                 with transaction.atomic(using=conf.database()):
                     results[name] = part.read()
-            except DatabaseError as error:
-                if is_connection_loss(error):  # The other parts would fail too.
+            except tolerated as error:
+                if isinstance(error, DatabaseError) and is_connection_loss(error):  # The other parts would fail too.
                     raise
                 failed_parts.append(FailedPart(part, type(error).__name__))
     return Readings.from_parts(results), failed_parts
@@ -168,24 +173,28 @@ def _age_of_oldest_transaction(readings: Readings) -> float | None:
     return max((open_transaction.seconds for open_transaction in readings.transactions), default=0.0)
 
 
-def find_problems(readings: Readings, *, name_workers: bool = True) -> list[Problem]:
+def find_problems(readings: Readings, *, name_workers: bool = True, strict: bool = False) -> list[Problem]:
     """
     Return the problems that the readings show, worst first, without a query.
 
     Turn `name_workers` off for a user who may not view workers. The problems of queues then do not name a worker. The
     problems of the Workers page still do, and the overview hides them from that user.
     """
-    problems = _problems_by_subject(readings, name_workers=name_workers)
+    problems = _problems_by_subject(readings, name_workers=name_workers, strict=strict)
     # Stalling problems come first, then serious ones. The sort is stable, so each kind keeps the order of the subjects.
     return sorted(problems, key=lambda problem: (problem.code not in STALLING_CODES, problem.code not in SERIOUS))
 
 
-def _problems_by_subject(readings: Readings, *, name_workers: bool) -> Iterator[Problem]:
+def _problems_by_subject(readings: Readings, *, name_workers: bool, strict: bool) -> Iterator[Problem]:
     """Yield the problems in the order in which equally serious ones are shown."""
     unserved_relays: list[str] = []
     if readings.workers is not None:  # Without the list of workers, all work would seem to lack one.
         yield from queues.service_problems(
-            readings.queues or (), readings.subscriptions or (), readings.workers, name_workers=name_workers
+            readings.queues or (),
+            readings.subscriptions or (),
+            readings.workers,
+            name_workers=name_workers,
+            strict=strict,
         )
         yield from workers.problems(readings.workers)
         unserved_relays = streams.find_unserved_relays(readings.relays or (), readings.workers)
@@ -193,8 +202,10 @@ def _problems_by_subject(readings: Readings, *, name_workers: bool) -> Iterator[
 
     yield from renames.problems(readings.likely_renames or ())
     yield from dead_letters.problems(readings.dead_tasks or ())
-    yield from queues.pause_problems(readings.queues or (), readings.held_slots or {})
-    yield from missing_code.problems(readings.awaited_code or (), readings.parked or {}, readings.unknown_tasks or ())
+    yield from queues.pause_problems(readings.queues or (), readings.held_slots or {}, strict=strict)
+    yield from missing_code.problems(
+        readings.awaited_code or (), readings.parked or {}, readings.unknown_tasks or {}, strict=strict
+    )
 
     if readings.halted_keys is not None:
         yield from locks.halted_key_problems(readings.halted_keys)
@@ -204,7 +215,7 @@ def _problems_by_subject(readings: Readings, *, name_workers: bool) -> Iterator[
 
     yield from schedules.problems(readings.troubled_schedules or ())
     if readings.stream_alarms is not None:
-        yield from streams.group_problems(readings.stream_alarms, unserved_relays)
+        yield from streams.group_problems(readings.stream_alarms, unserved_relays, strict=strict)
     for inbox in readings.inboxes or ():
         yield from inboxes.problems(inbox)
 

@@ -1,4 +1,4 @@
-"""The read-only statements that the health report shares with `pgbus_doctor`."""
+"""The read-only statements of the health report."""
 
 from django_pgbus.storage.postgres import Statement
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from urllib.parse import urlencode
 
@@ -37,9 +38,9 @@ def relay_problems(unserved_relays: Sequence[str]) -> Iterator[Problem]:
         yield Problem.about(unserved_relays, code="unserved_relays", cause=cause, action=action, page="streamlog")
 
 
-def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator[Problem]:
+def group_problems(alarms: Alarms, unserved_relays: Collection[str], *, strict: bool) -> Iterator[Problem]:
     """Yield the problems of consumer groups. `relay_problems()` has already reported the `unserved_relays`."""
-    yield from _inactive_group_problems(alarms)
+    yield from _inactive_group_problems(alarms, strict=strict)
     for failure in alarms.key_failures:
         yield _key_failure_problem(failure)
 
@@ -60,17 +61,20 @@ def group_problems(alarms: Alarms, unserved_relays: Collection[str]) -> Iterator
             yield _stall_problem(stall)
 
 
-def _inactive_group_problems(alarms: Alarms) -> Iterator[Problem]:
+def _inactive_group_problems(alarms: Alarms, *, strict: bool) -> Iterator[Problem]:
     """Yield a problem each for the groups that are halted, that are paused, and that back off."""
     if halted := alarms.refusing:
         cause = gettext("A consumer group is halted because its cursor does not match the stream.")
         action = gettext("Run pgbus_doctor for the remedy.")
         yield Problem.about(halted, code="halted_groups", cause=cause, action=action, page="streamlog")
 
-    if paused := alarms.paused:
+    paused_batches = [(name,) for name in alarms.paused] if strict else [alarms.paused]
+    for paused in filter(None, paused_batches):
         cause = ngettext("%(number)s consumer group is paused.", "%(number)s consumer groups are paused.", len(paused))
         cause %= {"number": formatting.number(len(paused))}
         action = ngettext("Resume it to handle new entries.", "Resume them to handle new entries.", len(paused))
+        if len(paused) == 1:
+            action += f" (manage.py pgbus resume --stream {shlex.quote(paused[0])})"
         yield Problem.about(paused, code="paused_groups", cause=cause, action=action, page="streamlog")
 
     if backing_off := alarms.backing_off:
@@ -80,11 +84,13 @@ def _inactive_group_problems(alarms: Alarms) -> Iterator[Problem]:
 
 
 def _key_failure_problem(failure: KeyFailure) -> Problem:
+    correction = gettext("Correct the function, or return None for an entry that needs no order.")
+    ending = gettext("The worker's log has the traceback. The warning stays while an entry waits under the shared key.")
     return Problem.about(
         [failure.name],
         code="failing_key_function",
         cause=describe_key_failure(failure, age),
-        action=gettext("Correct the function, or return None for an entry that needs no order."),
+        action=f"{correction} {ending}",
         page="streamlog",
         query=_group_url(failure.stream_id, failure.group) + "#groups",
     )

@@ -54,6 +54,12 @@ def _heartbeat_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
         "%(number)s workers are unresponsive (last heartbeat %(age)s ago).",
         len(unresponsive),
     ) % {"number": formatting.number(len(unresponsive)), "age": _age_of_last_heartbeat(unresponsive)}
+    first = unresponsive[0]
+    cause += " " + gettext("%(worker)s is process %(pid)s on %(host)s.") % {
+        "worker": first.label,
+        "pid": first.pid,
+        "host": first.host,
+    }
     check = gettext("Check whether the process was killed, hangs or lost its database connection.")
     ending = gettext(
         "A restarted process is a new worker. This warning ends five minutes after the last heartbeat, once the old "
