@@ -10,6 +10,7 @@ from typing import Any, Final
 from django.core.management import CommandError
 from django.db import migrations, router
 from django.db.backends.postgresql.schema import DatabaseSchemaEditor
+from django.db.migrations.operations.base import Operation
 from django.db.migrations.state import ProjectState
 
 from django_pgbus.migrations._guards import OLDEST_SCHEMA, stored_work
@@ -19,8 +20,8 @@ COLUMN_EXISTS: Final = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass(
 TABLE_EXISTS: Final = "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = %s"
 
 
-class RepeatableAddField(migrations.AddField):
-    """Add or remove a column, unless an interrupted run has already done so."""
+class _Repeatable(Operation):
+    """An operation that is skipped if an interrupted run has already made its change."""
 
     def database_forwards(
         self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
@@ -35,25 +36,16 @@ class RepeatableAddField(migrations.AddField):
             super().database_backwards(app_label, schema_editor, from_state, to_state)
 
     def _exists(self, app_label: str, editor: Any, state: ProjectState) -> bool:
+        raise NotImplementedError
+
+
+class RepeatableAddField(_Repeatable, migrations.AddField):
+    def _exists(self, app_label: str, editor: Any, state: ProjectState) -> bool:
         options = state.apps.get_model(app_label, self.model_name)._meta
         return _finds_row(editor, COLUMN_EXISTS, options.db_table, options.get_field(self.name).column)
 
 
-class RepeatableCreateModel(migrations.CreateModel):
-    """Create or drop a table, unless an interrupted run has already done so."""
-
-    def database_forwards(
-        self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
-    ) -> None:
-        if schema_editor.collect_sql or not self._exists(app_label, schema_editor, to_state):
-            super().database_forwards(app_label, schema_editor, from_state, to_state)
-
-    def database_backwards(
-        self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
-    ) -> None:
-        if schema_editor.collect_sql or self._exists(app_label, schema_editor, from_state):
-            super().database_backwards(app_label, schema_editor, from_state, to_state)
-
+class RepeatableCreateModel(_Repeatable, migrations.CreateModel):
     def _exists(self, app_label: str, editor: Any, state: ProjectState) -> bool:
         return _finds_row(editor, TABLE_EXISTS, state.apps.get_model(app_label, self.name)._meta.db_table)
 
