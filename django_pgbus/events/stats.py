@@ -14,10 +14,9 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
 from django_pgbus.events.handlers import handlers as declared_handlers
-from django_pgbus.events.processed_events import handler_and_topic
+from django_pgbus.events.processed_events import handler_and_topic, lease_interval
 from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
 from django_pgbus.storage.queues.stats import MAX_COUNT, Count
@@ -263,7 +262,7 @@ class UnroutedTopic:
 
 def counters() -> Counters:
     """Count the event claims, the skipped duplicates and the events without a handler, using one query."""
-    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease_interval())
+    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=lease_interval())
     # The row has parallel arrays with one element per reason. An amount is the sum of at most `MAX_COUNT` + 1 rows.
     by_reason = zip(row.skip_reasons, row.skip_amounts, row.skip_rows, row.skip_last_at, strict=True)
     skipped = [
@@ -283,13 +282,13 @@ def counters() -> Counters:
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims whose handler path contains `text`: pending ones first, then the latest completed."""
-    rows = stats_sql.CLAIMS.rows(**_search(text), most=most, lease=_lease_interval())
+    rows = stats_sql.CLAIMS.rows(**_search(text), most=most, lease=lease_interval())
     return _claims(rows)
 
 
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the event claims of all handlers for one event, ordered by handler path."""
-    return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease_interval()))
+    return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=lease_interval()))
 
 
 def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
@@ -319,7 +318,3 @@ def _claims(rows: list[Any]) -> list[ClaimStats]:
         handler, topic = handler_and_topic(row.handler)
         claims.append(ClaimStats(**row._asdict() | {"handler": handler, "topic": topic or row.topic}))
     return claims
-
-
-def _lease_interval() -> str:
-    return f"{get_settings().VISIBILITY_TIMEOUT} seconds"

@@ -24,7 +24,8 @@ from asgiref.sync import sync_to_async
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.live import sql
 from django_pgbus.storage.formats.payload import decode_value
-from django_pgbus.streams import logs, partitions
+from django_pgbus.storage.postgres.after_commit import in_autocommit
+from django_pgbus.streams import logs
 from django_pgbus.streams.consuming.fence import Fence
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name
@@ -293,7 +294,7 @@ def _check_connection(state: Any) -> None:
         raise ConsumeRefused("Live updates must read a stream on the primary, but this connection leads to a standby.")
     if not state.may_read_sequence:
         raise ConsumeRefused("Live updates must read the stream's sequence. Grant SELECT on it to the database role.")
-    if state.keeps_snapshot and not partitions.in_autocommit():
+    if state.keeps_snapshot and not in_autocommit():
         raise ConsumeRefused(
             "live.position() needs READ COMMITTED, because an older snapshot would hide entries before the position. "
             "Call it before the transaction begins."

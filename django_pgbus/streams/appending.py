@@ -16,7 +16,7 @@ from django.db import DatabaseError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.storage.postgres.after_commit import CommitHook, shared_hook
+from django_pgbus.storage.postgres.after_commit import CommitHook, in_autocommit, shared_hook
 from django_pgbus.storage.postgres.retrying import sqlstate
 from django_pgbus.storage.postgres.values import json_texts, pieces
 from django_pgbus.storage.queues import wake
@@ -79,7 +79,7 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
 
         # A savepoint only protects the caller's transaction from a missing partition. It is needless if there is no such
         # transaction, or if the partitions are known to reach far enough.
-        autocommit = partitions.in_autocommit()
+        autocommit = in_autocommit()
         skip_savepoint = autocommit or log.headroom.is_enough(log.id, log.partition_size, entries)
         try:
             if skip_savepoint:

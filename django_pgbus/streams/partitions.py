@@ -24,6 +24,7 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.storage.postgres import retrying
+from django_pgbus.storage.postgres.after_commit import in_autocommit
 from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.storage.postgres.pooler import is_pooled
 from django_pgbus.storage.postgres.retrying import sqlstate
@@ -106,12 +107,6 @@ def run_ddl(statements: Iterable[str]) -> None:
 def is_owned_by_other_role(table: str) -> bool:
     """Return whether another role owns the table, so that this role must alter it through SECURITY DEFINER functions."""
     return bool(logs_sql.NEEDS_FUNCTIONS.row(table=table).needs_functions)
-
-
-def in_autocommit() -> bool:
-    """Return whether the connection is in autocommit mode and outside any atomic() block."""
-    connection = connections[database()]
-    return not connection.in_atomic_block and connection.get_autocommit()
 
 
 # --- creating -----------------------------------------------------------------------------------------------

@@ -14,15 +14,11 @@ def check() -> Findings:
         yield Finding(
             Grade.WARN,
             "workflows",
-            f"{_shown(counts.expiring)} unread message(s) have less than a tenth of their lifetime left",
+            f"{counts.expiring} unread message(s) have less than a tenth of their lifetime left",
             "Check that send() and receive() use the same key, and that the workflow is not a dead letter. If it reaches "
             "receive() later, raise WORKFLOW_MESSAGE_RETENTION. Duplicates sent without an id also expire unread.",
             "pgbus_workflow_messages",
         )
         return
     waiting = sum(counts.waiting.values(), Count(0))
-    yield Finding(Grade.OK, "workflows", f"{_shown(waiting)} waiting, {_shown(counts.unread)} unread message(s)")
-
-
-def _shown(count: Count) -> str:
-    return f"{count.shown:,}{'+' if count.more else ''}"
+    yield Finding(Grade.OK, "workflows", f"{waiting} waiting, {counts.unread} unread message(s)")

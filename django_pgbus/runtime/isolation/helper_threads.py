@@ -34,7 +34,7 @@ from django_pgbus.runtime.execution.scope import Scope, thread_state
 from django_pgbus.runtime.isolation import kept_sessions
 from django_pgbus.storage.postgres import cleanup
 from django_pgbus.storage.postgres.session_state import state_of
-from django_pgbus.storage.postgres.tenants import has_tenants
+from django_pgbus.storage.postgres.tenants import has_tenants, selection
 from django_pgbus.storage.postgres.unpooled import unpooled
 from django_pgbus.utils.locking import InterruptSafeLock
 
@@ -180,7 +180,7 @@ def run_for_no_job(call: Callable[[], T]) -> T:
 def _enter_tenants(scope: Scope) -> dict[str, TenantChoice]:
     """Switch this thread's connections to the job's django-tenants tenants, and return the previous tenants by alias."""
     earlier_tenants = {
-        connection.alias: _tenant_of(connection)
+        connection.alias: selection(connection)
         for connection in connections.all(initialized_only=True)
         if has_tenants(connection)
     }
@@ -199,7 +199,7 @@ def _leave_tenant(scope: Scope, connection: Any, earlier_tenant: TenantChoice | 
     `earlier_tenant` is None if the thread had no such connection before the call.
     """
     state = state_of(connection.connection)
-    tenant = _tenant_of(connection)
+    tenant = selection(connection)
     # A call can also send its own `SET search_path`, without selecting a tenant. The next job must not inherit that either.
     has_changed_search_path = state is not None and state.search_path_changed
     if tenant != earlier_tenant:
@@ -216,10 +216,6 @@ def _leave_tenant(scope: Scope, connection: Any, earlier_tenant: TenantChoice | 
         connection.set_schema_to_public()
     else:
         connection.set_tenant(*earlier_tenant)
-
-
-def _tenant_of(connection: Any) -> TenantChoice:
-    return connection.tenant, connection.include_public_schema
 
 
 def _reserve_connections(

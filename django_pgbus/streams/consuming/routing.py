@@ -25,6 +25,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.storage.formats import payload
 from django_pgbus.storage.postgres import idle_transactions
+from django_pgbus.storage.postgres.after_commit import in_autocommit
 from django_pgbus.storage.postgres.cleanup import savepoint_per_query
 from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.storage.postgres.retrying import is_lock_timeout
@@ -38,7 +39,6 @@ from django_pgbus.streams.consuming.calling import describe_failure
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.leases import GroupId, Row, position_of
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.partitions import in_autocommit
 
 # The most entries after the consumer group's saved position that one routing transaction reads.
 MAX_SCANNED_ENTRIES: Final = 5000
