@@ -112,8 +112,8 @@ def archive_ready_and_delayed(expired: dict[int, datetime]) -> list[EndedJob]:
 
 def free_slots_and_archive_parked(expired: dict[int, datetime]) -> list[EndedJob]:
     """Free the slots of `expired`, and archive the parked ones. Locks: semaphore_slots, blocked_executions (skipping)."""
-    freed_semaphores = semaphore_slots.free(sorted(expired))
-    promote_parked_after_commit(freed_semaphores)  # Parked jobs get any slot that the new jobs leave unused.
+    concurrency_keys = semaphore_slots.free(sorted(expired))
+    promote_parked_after_commit(concurrency_keys)  # Parked jobs get any slot that the new jobs leave unused.
     return _archive(sql.ARCHIVE_PARKED, expired)
 
 

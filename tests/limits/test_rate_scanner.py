@@ -139,5 +139,5 @@ def test_an_override_that_left_no_other_trace_is_found_before_the_slow_scan_reac
     set_rate_limit(LAST, 1000, per=1)
     execute("SELECT pg_stat_force_next_flush()")
     assert process.tick() == set()
-    process.scanner._next_write_count = 0.0
+    process.scanner._scan._limits._next_write_count = 0.0
     assert process.tick() == {LAST}

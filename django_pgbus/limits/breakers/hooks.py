@@ -22,7 +22,6 @@ from django_pgbus.conf import database
 from django_pgbus.limits import parking
 from django_pgbus.limits.breakers import sql, state
 from django_pgbus.limits.breakers.policy import EXCUSED_WAITS, FIRST_WAIT_SECONDS, BoundBreaker, CircuitBreaker
-from django_pgbus.limits.rate.pacing import expired_before_claim
 from django_pgbus.runtime.execution import aborting, backoff
 from django_pgbus.runtime.execution.failures import path_of
 from django_pgbus.runtime.execution.outcomes import ErrorDetails
@@ -62,9 +61,8 @@ class _Success(NamedTuple):
 _NEVER_SEEN: Final = _LastSeen(monotonic_time=0.0, was_open=False)
 
 _last_seen_by_key: dict[str, _LastSeen] = {}
-# The keys whose job has succeeded, until `on_end()` stores that success. The value says whether the key's count of
-# consecutive failures must still be reset. It becomes False if another job fails meanwhile and resets the count first.
-_unstored_successes: dict[str, bool] = {}
+# From a job's success until `on_end()` stores it, this tells whether its key's count of consecutive failures must be reset.
+_needs_reset_by_key: dict[str, bool] = {}
 
 
 def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
@@ -125,10 +123,8 @@ def _mark_parked_in_outage(jobs: Sequence[Delivery]) -> None:
 
 def may_start(delivery: Delivery) -> bool:
     """Return False if the job's breaker has opened while the job waited for a thread."""
-    if (bound := _breaker_of(delivery)) is None:
-        return True
-    last_seen = _last_seen_by_key.get(bound.key)
-    if last_seen and not last_seen.was_open and time.monotonic() - last_seen.monotonic_time < FRESH_SECONDS:
+    bound = _breaker_of(delivery)
+    if bound is None or _was_just_seen_closed(bound.key):
         return True
     open_states = _query_or_none(lambda: _read_open_states([bound.key]))
     if not open_states:  # The breaker is closed, or the database cannot be reached.
@@ -136,10 +132,15 @@ def may_start(delivery: Delivery) -> bool:
     return open_states[bound.key].was_probe(delivery) or not _obeys_breaker(delivery)
 
 
+def _was_just_seen_closed(key: str) -> bool:
+    last_seen = _last_seen_by_key.get(key)
+    return bool(last_seen and not last_seen.was_open and time.monotonic() - last_seen.monotonic_time < FRESH_SECONDS)
+
+
 def on_returned(delivery: Delivery) -> None:
     """Keep the success in memory until `on_end()` stores it, because this hook must not block."""
     if bound := _breaker_of(delivery):
-        _remember(_unstored_successes, bound.key, value=True)
+        _remember(_needs_reset_by_key, bound.key, value=True)
 
 
 def grant_uncounted_retry(
@@ -164,11 +165,16 @@ def grant_uncounted_retry(
     if try_later is not None:
         # TryLater uses no attempt even without a breaker. A retry without a delay leaves the waiting to the open breaker.
         return UncountedRetry() if open_breaker and may_retry else None
+    return _excuse_or_charge(delivery, rule, open_breaker, may_retry=may_retry, is_last=is_last)
 
+
+def _excuse_or_charge(
+    delivery: Delivery, rule: CircuitBreaker, open_breaker: _OpenAfterFailure | None, *, may_retry: bool, is_last: bool
+) -> UncountedRetry | None:
+    """Add the failure to the job's record. Return a retry if it is excused, or None if it uses an attempt."""
     record = _failure_record_of(delivery)
-    # A failure is excused if it uses no attempt. A closed breaker does not prove that the service is back, because a probe
-    # may have succeeded without calling it. So a job that was excused or parked before keeps its last attempt even while
-    # the breaker is closed.
+    # A closed breaker does not prove that the service is back, because a probe may have succeeded without calling it. So
+    # a job that was excused or parked before keeps its last attempt even while the breaker is closed.
     was_stopped = record["excused_for"] > 0 or constraints.parse_or_empty(delivery.constraints).parked_in_outage
     service_may_be_down = open_breaker is not None or (is_last and was_stopped)
 
@@ -203,9 +209,9 @@ def _count_failure(
     try_later = backoff.try_later_in(error)
     # Another job of the key may have just succeeded, and `on_end()` has not yet reset the count of consecutive failures.
     # Then reset it here, before this failure is added, and keep `on_end()` from doing so again.
-    follows_success = _unstored_successes.get(bound.key, False)
+    follows_success = _needs_reset_by_key.get(bound.key, False)
     if follows_success:
-        _unstored_successes[bound.key] = False
+        _needs_reset_by_key[bound.key] = False
 
     exception_path = path_of(try_later or error)
     requested_delay = backoff.delay_of(try_later) if try_later else None
@@ -272,7 +278,7 @@ def _store_successes(oldest_first: Sequence[_Success]) -> None:
     latest_claims = {success.key: success.delivery.claimed_at for success in oldest_first}
     # A success resets its key's count of failures, unless a later failure has already done so: a second reset would erase
     # that failure. A key that is missing, as after the dict has overflowed, is reset too.
-    keys_to_reset = [key for key in latest_claims if _unstored_successes.pop(key, True)]
+    keys_to_reset = [key for key in latest_claims if _needs_reset_by_key.pop(key, True)]
     deleted_rows = sql.SUCCEEDED.rows(
         keys=list(latest_claims),
         claimed_at=list(latest_claims.values()),
@@ -284,11 +290,10 @@ def _store_successes(oldest_first: Sequence[_Success]) -> None:
 
 def _give_back_attempts(successes: Sequence[_Success]) -> None:
     """Only a job that will run again needs its attempts, and only one with a failure record has lost any."""
-    # `errors` is JSON text. Searching it for the record's key avoids parsing it for every success.
     deliveries = [
         success.delivery
         for success in successes
-        if success.job.state == "waiting" and '"breaker":' in (success.delivery.errors or "")
+        if success.job.will_run_again and _may_have_failure_record(success.delivery)
     ]
     if deliveries:
         sql.FORGIVE.execute(
@@ -329,9 +334,14 @@ def _rule_for(delivery: Delivery, bound: BoundBreaker) -> CircuitBreaker | None:
 
 def _obeys_breaker(delivery: Delivery) -> bool:
     """Return False if an open breaker must let the job pass. What counts is the deployed code, not only this process's."""
-    if expired_before_claim(delivery):  # The job ends without running, so it need not wait for the service.
+    if parking.expired_before_claim(delivery):  # The job ends without running, so it need not wait for the service.
         return False
     return state.is_still_declared(delivery.task, delivery.constraints, delivery.enqueued_at)
+
+
+def _may_have_failure_record(delivery: Delivery) -> bool:
+    """Search the JSON text of the job's errors, which avoids parsing it for every success."""
+    return '"breaker":' in (delivery.errors or "")
 
 
 def _failure_record_of(delivery: Delivery) -> dict[str, Any]:

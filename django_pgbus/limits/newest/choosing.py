@@ -53,9 +53,7 @@ class Chooser:
         overtaken = {job for job in waiting if first_claimed and self._overtakes(first_claimed, job)}
         waiting = [job for job in waiting if job not in overtaken]
 
-        oldest = next((job for job in waiting if not job.is_debouncing), None) if self.keeps_place else None
-        if oldest and oldest.row.waits_for == "key" and any(job.row.is_running for job in jobs):
-            oldest = None  # It has no place to keep: it waits for the key's running job, just as its successor will.
+        oldest = _keeper_of_place(waiting, jobs) if self.keeps_place else None
         if oldest and oldest.row.is_leased and oldest.id not in self.claimed:
             return []  # The worker that has claimed it is about to merge them, and needs their locks.
 
@@ -122,6 +120,14 @@ class Chooser:
         return not has_place_to_keep and self._can_run_instead(claimed, older)
 
 
+def _keeper_of_place(waiting: Sequence[Job], jobs: Sequence[Job]) -> Job | None:
+    """Return the oldest of the `waiting` jobs that is due, if it keeps the key's place in the queue."""
+    oldest = next((job for job in waiting if not job.is_debouncing), None)
+    # Its successor would wait for the key's running job too, so such a job has no place to keep.
+    awaits_running_job = oldest and oldest.row.waits_for == "key" and any(job.row.is_running for job in jobs)
+    return None if awaits_running_job else oldest
+
+
 def _may_be_slower(job: Job, other: Job) -> bool:
     return bool(job.row.queue != other.row.queue or job.row.priority < other.row.priority)
 
@@ -153,7 +159,7 @@ def _merged_rule(merge: Merge) -> BoundDebounce:
         if due <= following.enqueued_at - following_rule.waited:
             deadlines.append(due)  # The wait was over before the next call, which therefore does not postpone the run.
         elif job is merge.claimed and job.row.now < due:
-            deadlines.append(job.row.claimed_at / 1e6)  # An operator or a test has ended the wait.
+            deadlines.append(job.claimed_at)  # An operator or a test has ended the wait.
 
     last, last_rule = calls[-1]
     first_call_at = min(job.enqueued_at - rule.waited for job, rule in calls)

@@ -41,7 +41,7 @@ def ended_runs(jobs: Mapping[Job, Key], pages: Mapping[Key, Page]) -> dict[Key, 
         tasks=texts([key.task for key in keys]),
         keys=texts([json.dumps(key.key) for key in keys]),
         since=min(job.options.counts_from(job.row.enqueued_at) for job in jobs),
-        claimed_at=min(job.row.claimed_at for job in jobs) / 1e6,
+        claimed_at=min(job.claimed_at for job in jobs),
         limit=MAX_ENDED_JOBS,
     )
     for row in rows:
@@ -101,7 +101,7 @@ def _counts_from(claimed: Job, runs: Sequence[Run]) -> float:
 
 def _began_before(older: Job, deadline: float) -> bool:
     """Return whether the older job may be the reason why a newer one misses its deadline."""
-    began_at = older.row.claimed_at / 1e6 if older.row.is_leased else older.row.now
+    began_at = older.claimed_at if older.row.is_leased else older.row.now
     return _has_run(older) or bool(began_at < deadline)
 
 

@@ -71,6 +71,11 @@ class Job:
         return float(self.row.enqueued_at.timestamp())
 
     @property
+    def claimed_at(self) -> float:
+        """Return the time of a leased job's claim, in seconds since 1970."""
+        return float(self.row.claimed_at / 1e6)
+
+    @property
     def debounce(self) -> BoundDebounce | None:
         """Return the job's debounce rule, or None if its enqueue was not debounced, as for a batch's member or a rerun."""
         rule = self.rules.get(BoundDebounce)

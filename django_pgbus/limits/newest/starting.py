@@ -77,7 +77,7 @@ class _Claims:
         self.key_by_job = {
             job: key for job in deliveries if (key := Key.of(job.task, constraints.parse_or_empty(job.constraints)))
         }
-        self._awaited: dict[Delivery, Bound] = {}  # the jobs to park
+        self._to_park: dict[Delivery, Bound] = {}
         self._new_payloads: dict[Delivery, str] = {}
         self._newer_by_dead_id: dict[int, int] = {}
 
@@ -148,7 +148,7 @@ class _Claims:
             page = pages[key]
             job = next((job for job in page.jobs if job.id == delivery.id), None)
             if job is None and page.is_full:  # All jobs of the page are older.
-                self._awaited[delivery] = _wait_for_older(key)
+                self._to_park[delivery] = _wait_for_older(key)
                 if payload := expiring.payload_far_behind(delivery, page.jobs[0]):
                     self._new_payloads[delivery] = payload
                 continue
@@ -156,7 +156,7 @@ class _Claims:
                 continue  # This worker has lost the claim. It finds that out when it tries to take the job's key.
 
             if ahead := ahead_of(job, page.jobs):
-                self._awaited[delivery] = _wait_behind(ahead, job, key)
+                self._to_park[delivery] = _wait_behind(ahead, job, key)
             elif key in unfinished and self._may_merge_on(delivery, job):
                 self.picked.contested.append(delivery)
             else:
@@ -183,10 +183,10 @@ class _Claims:
 
     def store_decisions(self) -> None:
         """Park the jobs that must wait for another of their key, and mark the dead letters that the others supersede."""
-        if payloads := {job.id: payload for job, payload in self._new_payloads.items() if job not in self._awaited}:
+        if payloads := {job.id: payload for job, payload in self._new_payloads.items() if job not in self._to_park}:
             retrying(lambda: expiring.store(payloads))
-        if self._awaited:
-            self._park(self._awaited)
+        if self._to_park:
+            self._park(self._to_park)
         if newer := self._newer_by_dead_id:
             retrying(lambda: sql.MARK_SUPERSEDED.execute(ids=list(newer), newer_ids=list(newer.values())))
 
@@ -226,7 +226,7 @@ def _may_overtake_page(claimed: Delivery, page: Page) -> bool:
 
 
 def _seconds_since_claim(job: Job) -> float:
-    return float(job.row.now - job.row.claimed_at / 1e6)
+    return float(job.row.now - job.claimed_at)
 
 
 def _wait_behind(ahead: Job, job: Job, key: Key) -> Bound:

@@ -208,13 +208,8 @@ class Backlog:
     def _due_levels(self) -> list[tuple[Level, Head]]:
         """Return each level that has a due head, with its oldest one."""
         self._update_heaps()
-
-        levels = []
-        for level in list(self._due):  # a copy, because the loop may drop levels
-            head = self._oldest_or_drop_level(level)
-            if head is not None:
-                levels.append((level, head))
-        return levels
+        levels = list(self._due)  # a copy, because levels may be dropped
+        return [(level, head) for level in levels if (head := self._oldest_or_drop_level(level))]
 
     def _oldest_or_drop_level(self, level: Level) -> Head | None:
         """Return the oldest due head of a level. If it has only outdated ones, drop it from `_due` and return None."""

@@ -199,6 +199,11 @@ class EndedJob:
     undo_start_mark: bool = False
     has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
 
+    @property
+    def will_run_again(self) -> bool:
+        """Return whether only a run has ended, and not the job."""
+        return self.state == "waiting"
+
     @classmethod
     def from_row(cls, row: DiscardedRow) -> EndedJob:
         """Return the job that a statement has archived as discarded."""

@@ -87,6 +87,16 @@ def is_temporary(error: BaseException) -> bool:
     return is_outage(error) or is_conflict(error)
 
 
+def none_on_conflict(run: Callable[[], T]) -> T | None:
+    """Return `run()`, or None if another transaction was in the way. A conflict aborts an open transaction."""
+    try:
+        return run()
+    except OperationalError as error:
+        if is_conflict(error):
+            return None
+        raise
+
+
 def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
     """
     Call `transition` and return its result, retrying after a serialization failure, a deadlock or a lock timeout.

@@ -213,7 +213,7 @@ def _healthy(monkeypatch):
     for name in ("FIRST_WAIT_SECONDS", "OFFER_SECONDS"):
         monkeypatch.setattr(state, name, getattr(state, name) * SECOND)
     monkeypatch.setattr(hooks, "FIRST_WAIT_SECONDS", state.FIRST_WAIT_SECONDS)
-    for memory in (calls, errors, hooks._last_seen_by_key, hooks._unstored_successes):
+    for memory in (calls, errors, hooks._last_seen_by_key, hooks._needs_reset_by_key):
         memory.clear()
 
 

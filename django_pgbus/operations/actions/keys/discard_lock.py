@@ -75,7 +75,7 @@ class DiscardLock(Action):
             """Release the key. Return False if that job or batch no longer holds it."""
             was_held = unique_keys.discard_lock(StoredKey(lock.key), lock.message)
             if was_held:
-                promote_waiting_jobs = partial(promoting.promote_parked, semaphores=(), unique_keys=[lock.key])
+                promote_waiting_jobs = partial(promoting.promote_parked, concurrency_keys=(), unique_keys=[lock.key])
                 # A failure here is only logged. The key is free by then, and a sweep moves the jobs later.
                 transaction.on_commit(promote_waiting_jobs, using=database(), robust=True)
             return was_held
