@@ -14,7 +14,7 @@ How a task travels:
 5. After a failure, `errbacks.py` calls the errbacks. If the worker is killed meanwhile, `backups.py` repeats the calls.
 
 A job that is cancelled, expires or loses its worker misses steps 3 to 5. `hooks.py` then enqueues a `report_ends` job,
-which makes up for them (`reports.py`). Workers receive no commands: `runtime/control.py` answers those from the tables.
+which makes up for them (`reports.py`). Workers receive no commands: `control.py` answers those from the tables.
 
 Celery's and kombu's words:
 
