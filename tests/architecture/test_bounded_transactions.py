@@ -21,9 +21,9 @@ ATOMIC = {"django.db.transaction.atomic", "django.db.transaction.Atomic"}
 # This code serves requests, commands and tests. docs/guarantees.md promises no bound for those.
 OUTSIDE_WORKERS = (
     *(
-        "actions/",
+        "operations/actions/",
         "admin/",
-        "reporting/",
+        "operations/reporting/",
         "observability/mcp/",
         "observability/readiness.py",
         "contrib/celery/display.py",
