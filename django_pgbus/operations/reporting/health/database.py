@@ -14,6 +14,7 @@ from django_pgbus.operations.reporting.health.problem import Problem
 from django_pgbus.operations.reporting.health.wording import age
 from django_pgbus.storage.postgres import stats as database_stats
 from django_pgbus.storage.postgres.stats import TableStats
+from django_pgbus.utils.reprs import escaped
 
 MAX_TRANSACTION_AGE_SECONDS: Final = 300.0
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
@@ -75,7 +76,7 @@ def transaction_problems(transactions: Sequence[OpenTransaction]) -> Iterator[Pr
             code="long_transaction",
             subject=gettext("Database"),
             cause=cause % {"age": age(transaction.seconds), "name": transaction.name, "about": transaction.about},
-            action=gettext("End it, to release its locks: %(command)s") % {"command": transaction.ending_sql},
+            action=gettext("End it, to release its locks: %(command)s") % {"command": escaped(transaction.ending_sql)},
             page="database",
             where=transaction.name,
         )

@@ -17,6 +17,7 @@ from django_pgbus.operations.reporting.health.wording import age, list_names
 from django_pgbus.storage.postgres.shared_reads import already_read
 from django_pgbus.storage.queues import stats as queue_stats
 from django_pgbus.storage.queues.stats import QueueStats
+from django_pgbus.utils.reprs import escaped
 from django_pgbus.worker.stats import WorkerStats, serving
 
 MAX_WAIT_SECONDS_IF_WORKERS_IDLE: Final = 60.0
@@ -101,7 +102,7 @@ def _unserved_queue_problem(queue: QueueStats, last_worker: WorkerStats | None, 
     if last_worker is not None:
         cause += " " + gettext("It was last served by %(worker)s.") % {"worker": last_worker.label}
     action = gettext("Start a worker for it: %(command)s")
-    action %= {"command": f"manage.py runworker --queues {shlex.quote(queue.name)}"}
+    action %= {"command": f"manage.py runworker --queues {escaped(shlex.quote(queue.name))}"}
     if similar_names := sorted(name for name in served_names if looks_like(queue.name, name)):
         hint = gettext("Did you mean %(queue)s, which has a worker? Then correct the task's queue_name or --queues.")
         cause += " " + hint % {"queue": similar_names[0]}

@@ -22,6 +22,7 @@ from django_pgbus.operations.reporting.streams import (
 from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams.stalls import Stall, StallCause
 from django_pgbus.streams.stats import Alarms, DeadGroup, HaltedKeys, KeyFailure, Section
+from django_pgbus.utils.reprs import escaped
 from django_pgbus.worker.stats import WorkerStats, is_consumed
 
 
@@ -74,7 +75,7 @@ def _inactive_group_problems(alarms: Alarms, *, strict: bool) -> Iterator[Proble
         cause %= {"number": formatting.number(len(paused))}
         action = ngettext("Resume it to handle new entries.", "Resume them to handle new entries.", len(paused))
         if len(paused) == 1:
-            action += f" (manage.py pgbus resume --stream {shlex.quote(paused[0])})"
+            action += f" (manage.py pgbus resume --stream {escaped(shlex.quote(paused[0]))})"
         yield Problem.about(paused, code="paused_groups", cause=cause, action=action, page="streamlog")
 
     if backing_off := alarms.backing_off:
