@@ -13,7 +13,7 @@ from functools import cache
 from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
-from django.db import DatabaseError, connections
+from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.events import doctor as events_doctor
@@ -117,6 +117,4 @@ def _run_check(subject: str, check: Check) -> Findings:
     try:
         yield from check()
     except Exception as error:
-        # A statement can fail just because of the doctor's short timeout, so a database error is only a warning.
-        grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
-        yield Finding(grade, subject, f"the check could not run: {first_line(error)}")
+        yield Finding(problems.grade_of_error(error), subject, f"the check could not run: {first_line(error)}")

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from django.db import DatabaseError
+
 from django_pgbus.operations.reporting.health import HealthReport, Problem, health_report
 from django_pgbus.operations.reporting.health.workers import notes_on_gone_workers
 from django_pgbus.runtime.plugins.findings import Finding, Findings, Grade, first_line
@@ -62,10 +64,15 @@ def read() -> HealthReport | Exception:
         return error
 
 
+def grade_of_error(error: Exception) -> Grade:
+    """Grade a check that could not run. A statement can fail just because of the doctor's short timeout."""
+    return Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
+
+
 def with_problems(subject: str, findings: Sequence[Finding], report: HealthReport | Exception) -> Findings:
     """Yield a check's findings and the problems of its subject. A problem replaces the "ok" for the whole subject."""
     if isinstance(report, Exception):
-        problems = [Finding(Grade.WARN, subject, f"the status could not be read: {first_line(report)}")]
+        problems = [Finding(grade_of_error(report), subject, f"the status could not be read: {first_line(report)}")]
     elif report.workers is None and subject in {"heartbeats", "queues"}:
         problems = [Finding(Grade.WARN, subject, "the workers could not be read")]
     else:

@@ -11,13 +11,13 @@ from io import StringIO
 import pytest
 from django.conf import settings as project
 from django.core.management import CommandError, call_command
-from django.db import connections
+from django.db import OperationalError, connections
 from django.test import override_settings
 from django.utils import timezone
 
 import django_pgbus
 from django_pgbus.operations.doctor import checklist as doctor
-from django_pgbus.operations.doctor import connection_limits, server_settings
+from django_pgbus.operations.doctor import connection_limits, problems, server_settings
 from django_pgbus.operations.doctor import project as doctor_project
 from django_pgbus.operations.reporting.health import health_report, missing_code, queues
 from django_pgbus.runtime.plugins.findings import Finding, Grade, as_document
@@ -395,3 +395,12 @@ def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monk
         (one["subject"], one["where"]) for one in json.loads(out.getvalue())["findings"] if one["grade"] == "warn"
     }
     assert {("heartbeats", "gone"), ("dead letters", "")} <= warned
+
+
+@pytest.mark.parametrize(("error", "grade"), [(OperationalError, Grade.WARN), (KeyError, Grade.FAIL)])
+def test_an_unread_status_is_graded_like_a_check_that_could_not_run(healthy, monkeypatch, error, grade):
+    def fail(**options):
+        raise error
+
+    monkeypatch.setattr(problems, "health_report", fail)
+    assert [one.grade for one in complaints("queues")] == [grade]
