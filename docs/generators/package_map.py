@@ -68,8 +68,8 @@ MODULES = (
 
 ANSWERS = {
     "a job created": "`tasks/create.py`, then `storage/jobs/inserting.py`",
-    "a limit checked": "`limits/admission.py` at enqueue (`limits/admission_single.py` is its shortcut for one job), "
-    "and `limits/acquiring.py` before the run",
+    "a limit checked": "`admit()` in `limits/admission.py` at enqueue. Before the run, `acquire()` in "
+    "`limits/acquiring.py`, whose SQL compares the slot with the limit in `may_start()` of `concurrency/sql.py`.",
     "a parked job let in": "`limits/promoting.py`",
     "a job claimed": "`worker/loops/consumer.py` decides when, and `storage/queues/claimer.py` claims.",
     "a job run": "`runtime/execution/executor.py`, called from `worker/pools/`",
@@ -77,7 +77,7 @@ ANSWERS = {
     "or by `worker/supervisor/lease_renewal.py` if that thread is blocked",
     "a retry decided": "`runtime/execution/deciding.py`",
     "a job ended": "`storage/jobs/end.py` stores the outcomes that `worker/loops/completer.py` collects. "
-    "`storage/jobs/operations.py` cancels.",
+    "`concurrency/handover.py` is its shortcut for a limited job, and `storage/jobs/operations.py` cancels.",
     "a crash repaired": "`worker/supervisor/recovery.py`, `storage/jobs/recover.py`",
 }
 

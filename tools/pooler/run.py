@@ -22,8 +22,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = (
-    "queues",
-    "jobs",
+    "storage/queues",
+    "storage/jobs",
     "tasks",
     "limits",
     "uniqueness",
@@ -35,10 +35,10 @@ FOLDERS = (
     "schedules/races",
     "workflows/races",
     "worker",
-    "isolation",
-    "doctor",
-    "postgres",
-    "reporting",
+    "runtime/isolation",
+    "operations/doctor",
+    "storage/postgres",
+    "operations/reporting",
 )
 REAL = (
     "batches",
