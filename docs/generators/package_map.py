@@ -76,7 +76,7 @@ ANSWERS = {
     "a lease renewed": "`renew()` in `storage/queues/leases.py`, called by `worker/loops/heartbeat.py`, "
     "or by `worker/supervisor/lease_renewal.py` if that thread is blocked",
     "a retry decided": "`runtime/execution/deciding.py`",
-    "a job ended": "`storage/jobs/end.py` stores the outcomes that `worker/loops/completer.py` collects. "
+    "a job ended": "`_store()` in `storage/jobs/end.py` stores the outcomes that `worker/loops/completer.py` collects. "
     "`concurrency/handover.py` is its shortcut for a limited job, and `storage/jobs/operations.py` cancels.",
     "a crash repaired": "`worker/supervisor/recovery.py`, `storage/jobs/recover.py`",
 }
