@@ -175,6 +175,7 @@ def test_a_paused_group_is_named(look: Look) -> None:
     found = look()
     for name in ("ledger/totals", "ledger/mail"):
         assert only(found, f"resume --stream {name}")[0] == Grade.WARN
+    assert "entries: 2" in only(found, "resume --stream ledger/totals")[1]
 
 
 class TestStalled:

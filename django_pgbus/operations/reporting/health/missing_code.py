@@ -117,11 +117,12 @@ def _missing_feature_problem(jobs: Count) -> Problem:
 
 def _unknown_task_problem(path: str, details: str) -> Problem:
     cause = gettext("The task has waiting jobs, but cannot be imported on this server.")
+    consequence = " They fail once the task counts as removed." if details else ""
     return Problem(
         code="unknown_task",
         subject=list_names([path]),
         cause=f"{cause} {details}".rstrip(),
-        action=gettext("Deploy its code, or cancel the jobs."),
+        action=gettext("Deploy its code, or cancel the jobs.") + consequence,
         page="message",
         query=search_query(path),
         where=path,

@@ -20,6 +20,7 @@ from django_pgbus.operations.reporting.streams import (
     describe_stall,
 )
 from django_pgbus.storage.queues.stats import Count
+from django_pgbus.streams import stats
 from django_pgbus.streams.stalls import Stall, StallCause
 from django_pgbus.streams.stats import Alarms, DeadGroup, HaltedKeys, KeyFailure, Section
 from django_pgbus.utils.reprs import escaped
@@ -73,6 +74,8 @@ def _inactive_group_problems(alarms: Alarms, *, strict: bool) -> Iterator[Proble
     for paused in filter(None, paused_batches):
         cause = ngettext("%(number)s consumer group is paused.", "%(number)s consumer groups are paused.", len(paused))
         cause %= {"number": formatting.number(len(paused))}
+        if strict:
+            cause += _backlog_of(paused[0])
         action = ngettext("Resume it to handle new entries.", "Resume them to handle new entries.", len(paused))
         if len(paused) == 1:
             action += f" (manage.py pgbus resume --stream {escaped(shlex.quote(paused[0]))})"
@@ -82,6 +85,14 @@ def _inactive_group_problems(alarms: Alarms, *, strict: bool) -> Iterator[Proble
         cause = ngettext("The consumer group is backing off.", "The consumer groups are backing off.", len(backing_off))
         action = gettext("Restore the service that the handler needs.")
         yield Problem.about(backing_off, code="groups_backing_off", cause=cause, action=action, page="streamlog")
+
+
+def _backlog_of(name: str) -> str:
+    """Return a sentence about the unhandled entries of STREAM/GROUP. Counting them is too slow for a monitor."""
+    stream_name, _, group_name = name.partition("/")
+    stream = stats.named(stream_name)
+    backlog_by_name = {group.name: group.unhandled for group in stream.groups} if stream else {}
+    return f" Unhandled entries: {backlog_by_name[group_name]}." if group_name in backlog_by_name else ""
 
 
 def _key_failure_problem(failure: KeyFailure) -> Problem:
