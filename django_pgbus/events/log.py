@@ -31,6 +31,7 @@ log_line(
 )
 
 
+# A process warns once for each topic that no handler matches, for up to this many topics.
 MAX_WARNED_TOPICS = 1000
 _warned_topics: set[str] = set()
 

@@ -10,6 +10,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.limits import stats_sql
 
+# The most slots that are examined to find those that the jobs of a paused queue hold.
 MAX_SCANNED_SLOTS: Final = 20_000
 
 

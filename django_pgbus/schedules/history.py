@@ -23,6 +23,7 @@ from django_pgbus.storage.postgres.values import from_microseconds, microseconds
 
 Period = tuple[datetime, datetime]  # Both ends are included.
 
+# Beyond this many separate periods, a short, old gap is closed, and its slots then count as fired.
 MAX_PERIODS: Final = 20
 MAX_RUNS: Final = 10
 TICK: Final = timedelta(microseconds=1)

@@ -8,6 +8,7 @@ from django_pgbus.limits.breakers import sql, state
 from django_pgbus.storage.queues.purging import Bookmark, next_batch
 from django_pgbus.storage.queues.sweeps import Sweep
 
+# A breaker without parked jobs is forgotten this long after its last failure or wait.
 IDLE_SECONDS: Final = 3600
 MAX_ROWS: Final = 1000
 
