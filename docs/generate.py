@@ -51,7 +51,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/mcp.md": ("django_pgbus/observability/mcp/tools", mcp.page),
     "reference/tables.md": ("the models and docs/generators/columns.py", tables.page),
     "reference/patches.md": ("django_pgbus/runtime/patches.py", patches.page),
-    "architecture/tables.md": ("the models and docs/generators/columns.py", tables.internals_page),
+    "architecture/tables.md": ("docs/generators/tables.py", tables.triggers_page),
     "architecture/patches.md": ("django_pgbus/runtime/patches.py", patches.internals_page),
     "architecture/hooks.md": ("the code and docs/generators/hooks.py", hooks.page),
     "architecture/transitions.md": ("the SQL and docs/generators/transitions.py", transitions.page),

@@ -18,7 +18,9 @@ class Batch(models.Model):
     id = models.BigIntegerField(_("ID"), primary_key=True, db_default=NextId())
     description = models.TextField(_("description"), db_default="")
     properties = JsonDocument(_("properties"))
+    # The tasks to enqueue when the batch finishes: {event: {task, queue, ...}}.
     callbacks = JsonDocument(_("callbacks"))
+    # The uniqueness key that the batch holds until it finishes.
     key = models.TextField(_("key"), db_default="")
     tenant = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if every tenant may see the batch)
     # `total`, `succeeded` and `failed` count the batch's jobs, but lag behind: changes are first inserted as `BatchCount`

@@ -53,6 +53,7 @@ class RunCount(models.Model):
     # stores the time it was written, and a "total" row stores the time of the latest raw row that was added to it.
     bucket = models.DateTimeField(_("period start"))
     queue = models.CharField(_("queue"), max_length=200)
+    # Empty for the combined tasks beyond the limit on distinct names. `stats.Runs` explains the counts.
     task = models.TextField(_("task"))
     event = models.BooleanField(_("is an event handler"), db_default=False)
     succeeded = models.BigIntegerField(singular_lazy("succeeded"), db_default=0)

@@ -169,7 +169,8 @@ class RangeLease(models.Model):
     high = models.BigIntegerField(_("up to position"))
     worker = models.UUIDField(singular_lazy("worker"))
     until = models.DateTimeField(_("leased until"))
-    # How often a worker has taken the range over because its lease had expired, as after a crash.
+    # How often a worker has taken the range over because its lease had expired, as after a crash. Releasing the range
+    # subtracts 1 in advance, so it can be -1.
     reclaims = models.IntegerField(_("times reclaimed"), db_default=0)
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
     # A heartbeat sets this to the current time if the worker has ended a call of this group since the previous one. It
@@ -222,6 +223,7 @@ class EntryException(models.Model):
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, db_index=False, related_name="exceptions")
     position = models.BigIntegerField(_("position"))
     status = models.CharField(_("status"), max_length=10, choices=Status, db_default=Status.READY)
+    # 0 if the entry only waits for an earlier entry with the same key.
     attempts = models.IntegerField(_("attempts"), db_default=0)
     due_at = models.DateTimeField(_("due at"), db_default=ClockTimestamp())
     key = models.TextField(_("key"), null=True)  # noqa: DJ001  (NULL means that the entry has no key)

@@ -13,6 +13,7 @@ class Worker(models.Model):
     """A worker process. Every start creates a row with a new id, and the process updates it with each heartbeat."""
 
     id = models.UUIDField(_("ID"), primary_key=True)
+    # The `runworker` process that started it.
     supervisor = models.UUIDField(_("supervisor"), null=True)
     name = models.CharField(_("name"), max_length=200)
     host = models.CharField(_("host"), max_length=255)
@@ -29,7 +30,9 @@ class Worker(models.Model):
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
     # Such as "running" or "draining". A running worker that lacks a resource stores a `Shortage` instead.
     state = models.CharField(_("state"), max_length=20)
+    # NULL if unknown.
     listening = models.BooleanField(_("receives notifications"), null=True)
+    # The process's VISIBILITY_TIMEOUT. After this long without a heartbeat, it counts as unresponsive.
     lease = models.DurationField(_("lease duration"))
     started_at = models.DateTimeField(_("started at"), db_default=ClockTimestamp())
     beat_at = models.DateTimeField(_("last heartbeat"), db_default=ClockTimestamp())

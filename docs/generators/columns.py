@@ -1,4 +1,4 @@
-"""The meanings of the columns whose names do not explain them."""
+"""The meanings of the core's columns, for users. The comments in the models explain the other tables."""
 
 # By table. "job" holds the columns that all job tables share.
 COLUMNS = {
@@ -18,57 +18,9 @@ COLUMNS = {
         "event_id": "The event that this job delivers to a handler. NULL for a task.",
         "topic": "The event's topic, or `STREAM/GROUP` for a routed stream entry. NULL for a task.",
     },
-    "pgbus_messages": {
-        "position": "The order within the queue. The job gets a new position each time it becomes ready.",
-        "suspect": "The job's worker process crashed, so the job is rerun in isolation.",
-        "started": "Whether this delivery had started running at the last heartbeat.",
-        "discard_requested": "The job was cancelled while it was running.",
-        "leased_until": "When the lease expires. NULL if the job can be claimed.",
-        "ready_at": "When the job became ready to run.",
-    },
-    "pgbus_delayed": {
-        "due_at": "When the job moves to its queue.",
-        "debounce_key": "Unused. It is set only in debounced jobs that an earlier release stored.",
-    },
     "pgbus_blocked_executions": {
         "due_at": "When a delayed job becomes eligible to run.",
-        "suspect": "As in `pgbus_messages`.",
-    },
-    "pgbus_dead_letters": {
-        "superseded_by": "A newer job of its `debounce` or `keep_last` key that has gone ahead since it failed.",
-    },
-    "pgbus_archive": {
-        "result": "The task's return value.",
-        "note": "Details about the outcome, for operators.",
-    },
-    "pgbus_election": {
-        "office": "The leader role. The only one is `dispatcher`.",
-        "until": "When the leadership expires. The leader's heartbeat extends it.",
-    },
-    "pgbus_levels": {
-        "suspect": "Whether the level holds jobs that are rerun in isolation after a crash.",
-        "seen_at": "When a process last registered the level.",
-    },
-    "pgbus_workers": {
-        "id": "A new id for each process start.",
-        "supervisor": "The `runworker` process that started it.",
-        "capacity": "The number of job threads.",
-        "running": "The number of running jobs.",
-        "superseded": "The number of runs that lost their lease in this process.",
-        "listening": "Whether the process receives notifications. NULL if unknown.",
-        "lease": "The process's `VISIBILITY_TIMEOUT`. After this long without a heartbeat, it counts as unresponsive.",
-        "beat_at": "The last heartbeat.",
-    },
-    "pgbus_batches": {
-        "id": "From the same sequence as job ids.",
-        "callbacks": "The tasks to enqueue when the batch finishes: `{event: {task, queue, ...}}`.",
-        "key": "The uniqueness key that the batch holds until it finishes.",
-        "tenant": "The tenant that created the batch. NULL for the public schema.",
-        "total": "The number of jobs, excluding changes that are still in `pgbus_batch_counts`. Likewise `succeeded` and "
-        "`failed`.",
-    },
-    "pgbus_batch_counts": {
-        "added": "The number of jobs that were added to the batch.",
+        "suspect": "The job's worker process crashed, so the job is rerun in isolation.",
     },
     "pgbus_processed_events": {
         "message_id": "The job that holds or completed the idempotency claim.",
@@ -79,181 +31,12 @@ COLUMNS = {
         "completed_at": "When the handler succeeded.",
         "topic": "The event's topic. NULL while the claim is pending, or if it was stored without one.",
     },
-    "pgbus_event_counts": {
-        "reason": "Why the deliveries were skipped: `owned`, `completed` or `cached`.",
-        "name": "The handler of skipped deliveries, or the topic of events without subscribers.",
-        "amount": "The count. Add up all rows with the same status, reason and name.",
-    },
-    "pgbus_run_counts": {
-        "bucket": "The start of the period. For a `raw` row, when it was written; for a `total` row, the latest time it "
-        "includes.",
-        "task": "The dotted path of the task or handler. Empty for the combined tasks beyond the limit on distinct names.",
-        "event": "Whether `task` is an event handler.",
-        "failed": "Failed attempts that were retried, or whose job was cancelled in the meantime.",
-        "dead": "Jobs that became dead letters.",
-        "superseded": "Runs that lost their lease.",
-        "handed_back": "Runs that were cancelled because their process stopped.",
-        "run_seconds": "The total run time.",
-        "wait_seconds": "The total time in the queue.",
-        "longest": "The longest run, in seconds.",
-        "run": "A histogram of run times. The bounds are 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10, 30 s, 1, 5, 30 "
-        "min, and above.",
-        "wait": "A histogram of times in the queue, with the same bounds.",
-        "fine_run": "A finer histogram of run times, for percentiles. Its format is internal.",
-        "fine_wait": "The same for the times in the queue.",
-    },
-    "pgbus_job_logs": {
-        "job_id": "The job's id.",
-        "delivery": "The delivery number of the run that wrote the log.",
-        "attempt": "The attempt that the run belongs to.",
-        "head": "The first lines, with sensitive values masked.",
-        "cut": "The number of records left out between `head` and `tail`.",
-        "tail": "The last lines, if any were left out before them.",
-        "updated_at": "When the worker last stored the log.",
-        "check_at": "When a sweep next checks whether the job still exists.",
-    },
-    "pgbus_progress": {
-        "job_id": "The job that reported the progress.",
-        "delivery": "The job's delivery number at that time. The row is ignored once the job is claimed again.",
-        "check_at": "When a sweep next checks whether the row can be deleted.",
-    },
-    "pgbus_steps": {
-        "kind": "`step`, `sleep`, `receive`, `gather` or `on_cancel`.",
-        "number": "The order in which the job's steps started.",
-        "state": "`waiting`, `done`, `timed_out` or `failed`.",
-        "value": "JSON. If it has typed values such as dates, a newline and the list of their types follow.",
-        "key": "The message key that the step waits for.",
-        "batch_id": "The batch of a gather's children.",
-        "due_at": "The end of a sleep, or the timeout of a receive.",
-        "delivery": "The job's delivery number when the row was last written.",
-    },
-    "pgbus_compensations": {
-        "job_id": "The workflow that called `on_cancel()`.",
-        "name": "The step that registered the job.",
-        "due_at": "The job's `run_after`, if that is a time.",
-        "due_in": "The job's `run_after`, if that is a delay.",
-        "is_dead": "Whether the workflow was a dead letter when it was last checked.",
-    },
-    "pgbus_workflow_waits": {
-        "delivery": "The job's delivery number while it is suspended. The row is ignored once that has changed.",
-        "key": "The message key that wakes the job. NULL for a sleep.",
-        "checked": "Whether a sweep has looked for a matching message.",
-        "concurrent": "Whether the job may have rows in `pgbus_concurrent_waits`.",
-    },
-    "pgbus_concurrent_waits": {
-        "delivery": "The job's delivery number while it is suspended.",
-        "key": "The message key that wakes the job. NULL for a sleep.",
-        "checked": "Whether a sweep has looked for a matching message.",
-    },
-    "pgbus_workflow_message_ids": {"message_id": "The `id` that was passed to `send()`, as text."},
-    "pgbus_workflow_messages": {
-        "value": "Encoded like the value of a step.",
-        "checked": "Whether a sweep has looked for a waiting job.",
-        "has_default_expiry": "Whether the message outlasts `expires_at` while a job waits for it.",
-    },
-    "pgbus_queue_states": {
-        "paused_at": "When the queue was paused until further notice. NULL during a timed pause.",
-        "timed_pause_at": "When the latest timed pause began.",
-        "paused_until": "When the latest timed pause ends or ended.",
-    },
-    "pgbus_subscriptions": {
-        "priority": "The default priority of the handler's jobs.",
-        "prefix": "The pattern's words before the first wildcard, for index lookups.",
-        "suffix": "The pattern's words after the last wildcard, for index lookups.",
-        "regex": "The pattern as a PostgreSQL regular expression, which decides whether a topic matches.",
-        "declared_at": "When the subscription was last declared from code.",
-    },
-    "pgbus_schedules": {
-        "declared_by": "The fingerprints of the code versions that declare the schedule. NULL if it was created at run "
-        "time.",
-        "removed_at": "When the schedule was removed from the code.",
-        "due_at": "When a worker should next try to fire the schedule.",
-        "skips": "The most recent skipped slots.",
-        "error": "The traceback, while the schedule cannot be fired.",
-    },
-    "pgbus_limit_overrides": {
-        "kind": "`semaphore` for a concurrency key, or `rate`.",
-        "name": "The original key, if `key` is a hash.",
-        "value": "The limit. 0 pauses the key.",
-        "period": "`per` of a rate limit, in seconds.",
-    },
-    "pgbus_rate_limits": {
-        "name": "The original key, if `key` is a hash.",
-        "starts": "`to` of the limit that was last applied.",
-        "period": "`per` of that limit, in seconds.",
-        "burst": "`burst` of that limit.",
-        "next_at": "When the next token is due, ignoring `burst`.",
-        "wake_at": "NULL if no job waits. Otherwise a time at which workers read the key again.",
-        "released": "The ids of the jobs that were released to their queues and have not taken a token yet.",
-    },
-    "pgbus_releases": {
-        "replacements": "By supervisor id, until when the replacement of a worker process keeps the release live.",
-    },
     "pgbus_semaphores": {
         "name": "The original key, if `key` is a hash.",
         "capacity": "The declared concurrency limit. An override takes precedence.",
     },
-    "pgbus_semaphore_slots": {
-        "message_id": "The job that holds the slot.",
-        "ordinal": "The slot's number within its key.",
-        "duration": "How many seconds a running job may miss its heartbeats before it loses the slot.",
-        "leased_until": "When the slot's lease expires. NULL while the job is not running.",
-    },
     "pgbus_uniqueness_keys": {
         "name": "The original key, if `key` is a hash.",
         "message_id": "The job that holds the key, or the batch if the strategy is `until_finished`.",
-    },
-    "pgbus_streams": {
-        "id": "Part of the name of the stream's table. It is never reused.",
-        "partition_size": "The number of positions per partition. It never changes.",
-        "retention": "How long to keep entries that every consumer group has handled. NULL keeps them forever.",
-        "retention_removed_at": "When `retention=` last left the code. A retention that is set later stays.",
-        "drops_unhandled": "An operator has allowed retention to drop unhandled entries too.",
-    },
-    "pgbus_stream_groups": {
-        "handler": "The dotted path of the consumer function.",
-        "keyed": "Whether entries with the same key are handled in order.",
-        "routes": "Whether the group routes entries into queues.",
-        "declared_at": "When `migrate` or a starting worker last declared the group. A locked row may be skipped.",
-        "awaited_at": "Equal to `declared_at` while only `migrate` has declared the group.",
-        "dropped_entries": "How many entries retention has removed before the group handled them.",
-        "dropped_at": "When retention last removed such an entry.",
-        "dropped_below": "The partitions below this position are counted in `dropped_entries`.",
-    },
-    "pgbus_stream_cursors": {
-        "claimed": "Entries up to this position are leased, failed or handled.",
-        "committed": "The group has finished with all entries up to this position. Only a rewind lowers it.",
-        "settled_head": "No new entry can appear at or below this position.",
-        "pending_head": "The next `settled_head`, once all appending transactions older than `pending_xid` have ended.",
-        "pending_xid": "A transaction id taken after `pending_head` was read. NULL if no head is pending.",
-        "fence": "The version of the algorithm that determined `settled_head`.",
-        "epoch": "Identifies the cluster and the sequence file for which these positions are valid.",
-        "rewinds": "The number of rewinds. Progress from before a rewind is not written after it.",
-    },
-    "pgbus_stream_leases": {
-        "token": "A value chosen by the lease holder. The range can be committed only with this token.",
-        "low": "The range starts after this position.",
-        "high": "The range's last position.",
-        "until": "When the lease expires and any worker may claim the range.",
-        "reclaims": "How often the range was taken over from a dead worker. -1 if its worker released it.",
-    },
-    "pgbus_stream_keys": {
-        "lease_id": "The leased range that contains an entry with this key.",
-    },
-    "pgbus_stream_exceptions": {
-        "attempts": "The number of runs. 0 if the entry only waits for an earlier entry with the same key.",
-        "due_at": "When the entry may be retried.",
-        "key": "The entry's key, if any. Later entries with this key wait.",
-        "token": "A value chosen by the lease holder. The outcome can be stored only with this token.",
-        "until": "When the lease expires, while the entry is running.",
-        "exception": "The class of the last error.",
-        "traceback": "The last traceback, with sensitive values masked.",
-        "payload": "Copied from the stream, with `appended_at`, when the entry becomes a dead letter.",
-        "suspect": "The entry's worker process crashed, so the entry is rerun in isolation.",
-        "redriven_behind": "The group's `claimed` position at the first claim of a retried dead letter. It waits for the "
-        "ranges below it.",
-    },
-    "pgbus_stream_routed": {
-        "position": "An entry that is already routed, or was handled ahead of one that waits for its key.",
     },
 }

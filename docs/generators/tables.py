@@ -1,4 +1,4 @@
-"""Build the two pages of tables from the models: one for users, and one with the other tables for maintainers."""
+"""Build the page of tables for users from the models, and the page of triggers for maintainers."""
 
 from __future__ import annotations
 
@@ -23,12 +23,13 @@ to it."""
 
 OTHERS_INTRO = """## Other tables
 
-[Tables and triggers](../architecture/tables.md) gives the types and meanings of these columns."""
+The source of each model gives the types and meanings of these columns. pgbus reads `note` in `pgbus_archive` to learn how
+a job ended, so do not edit it."""
 
-INTERNALS_INTRO = """# Tables and triggers
+TRIGGERS_INTRO = """# Triggers
 
-[Tables](../reference/tables.md) describes the job columns and the four tables of the core, and says what a project may
-change. This page describes the other tables. Columns are NOT NULL unless they are marked nullable."""
+The models do not show these triggers, which migrations and `streams/logs.py` create. [Tables](../reference/tables.md) lists
+the tables, and the comments in the models explain their columns."""
 
 JOB_TABLES = ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_archive", "pgbus_dead_letters")
 JOB_COLUMNS = {*COLUMNS["job"], "queue", "enqueued_at"}
@@ -76,19 +77,15 @@ def page() -> str:
         _columns(shared, COLUMNS["job"]),
     ]
     for name in CORE_TABLES:
-        parts += _section(models[name], reference="")
+        parts += _section(models[name])
     others = [_names(model) for name, model in models.items() if name not in CORE_TABLES]
     return "\n\n".join([*parts, OTHERS_INTRO, table(("Table", "Model", "Columns", "Indexes"), others)])
 
 
-def internals_page() -> str:
-    """Return the tables outside the core, and the triggers."""
-    parts = [INTERNALS_INTRO]
-    for name, model in _models().items():
-        if name not in CORE_TABLES:
-            parts += _section(model, reference="../reference/tables.md")
+def triggers_page() -> str:
+    """Return the table of triggers."""
     rows = [(f"`{name}`", f"`{on}`", f"`{event}`", purpose) for name, on, event, purpose in TRIGGERS]
-    return "\n\n".join([*parts, "## Triggers", table(("Trigger", "Table", "When", "What it does"), rows)])
+    return "\n\n".join([TRIGGERS_INTRO, table(("Trigger", "Table", "When", "What it does"), rows)])
 
 
 def _models() -> dict[str, Any]:
@@ -105,12 +102,12 @@ def _own_fields(model: Any) -> list[Any]:
     return [field for field in model._meta.local_concrete_fields if field.column not in shared]
 
 
-def _section(model: Any, reference: str) -> Iterator[str]:
-    """Yield the paragraphs about one table. `reference` is the path of the page that has the job columns."""
+def _section(model: Any) -> Iterator[str]:
+    """Yield the paragraphs about one table."""
     name = model._meta.db_table
     summary = f"{paragraphs(model.__doc__)[0]} Model: `{model.__name__}`."
     yield f"## {name}"
-    yield f"{summary} It has the [job columns]({reference}#job-columns) and these:" if name in JOB_TABLES else summary
+    yield f"{summary} It has the [job columns](#job-columns) and these:" if name in JOB_TABLES else summary
     yield _columns(_own_fields(model), COLUMNS.get(name, {}))
     if model._meta.indexes:
         yield f"Indexes: {', '.join(map(_index, model._meta.indexes))}."

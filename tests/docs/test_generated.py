@@ -54,6 +54,6 @@ def test_the_tables_page_lists_the_triggers_of_the_database() -> None:
             """
         )
         existing = {(name, re.sub(r"\d+$", "<id>", table), event) for name, table, event in cursor.fetchall()}
-    section = text_of("architecture/tables.md").partition("\n## Triggers\n")[2]
+    section = text_of("architecture/tables.md").partition("\n# Triggers\n")[2]
     assert existing
     assert set(re.findall(r"^\| `(.+?)` \| `(.+?)` \| `(.+?)` \|", section, re.MULTILINE)) == existing

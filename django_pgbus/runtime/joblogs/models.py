@@ -12,6 +12,7 @@ class StoredLog(models.Model):
     job_id = models.BigIntegerField()  # not a foreign key, because a job moves between tables
     delivery = models.IntegerField()
     attempt = models.IntegerField()
+    # The first lines, with sensitive values masked. `tail` has the last lines, if any were left out before them.
     head = models.TextField()
     cut = models.BigIntegerField()  # the number of records left out between `head` and `tail`
     tail = models.TextField()

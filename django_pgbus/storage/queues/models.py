@@ -230,7 +230,7 @@ class Archived(Work):
     # bare JSON value, with no room for metadata.
     result_types = JsonDocument(_("result types"), null=True)
     # Why the job was discarded or skipped, such as "expired", or another remark on its end. It is empty for a job that was
-    # simply cancelled.
+    # simply cancelled. Code compares it with fixed texts, as in `tasks/results.py`, so their wording is a stored format.
     note = models.TextField(_("note"), db_default="")
     worker = models.UUIDField(singular_lazy("worker"), null=True)
     started_at = models.DateTimeField(_("started at"), null=True)
