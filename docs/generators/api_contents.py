@@ -20,6 +20,8 @@ class Name(NamedTuple):
     aliases: str = ""  # other public paths
     constructor: bool = True  # whether to show a class's parameters
     importable: bool = True  # whether `path` is public
+    table: str = ""  # the section of a guide that tabulates the options, which the page then only names
+    keep: str = ""  # the options that the page describes even so, because the guide says less
 
     @property
     def module(self) -> str:
@@ -67,7 +69,7 @@ PAGES = {
         "Task API",
         "[The guide](../../guides/tasks.md) shows how to declare and enqueue tasks.",
         [
-            Name("task"),
+            Name("task", table="tasks.md#options", keep="unique limit rate debounce breaker"),
             result("tasks.task.PgbusTask", "enqueue using call"),
             Name("enqueue_many"),
             received("PgbusBackend", "enqueue enqueue_many get_result validate_task"),
@@ -101,15 +103,17 @@ PAGES = {
         of each kind.
         """,
         [
-            *names("ensures_uniqueness Unique"),
+            Name("ensures_uniqueness"),
+            Name("Unique", table="uniqueness-and-limits.md#uniqueness"),
             Name("limits_concurrency", required="to"),
-            Name("Limit"),
+            Name("Limit", table="uniqueness-and-limits.md#concurrency-limits", keep="duration share_by"),
             Name("limits_rate", required="to per"),
-            Name("Rate"),
+            Name("Rate", table="order-and-rates.md#rate-limits"),
             Name("debounce", required="wait"),
-            Name("Debounce"),
+            Name("Debounce", table="order-and-rates.md#debounce"),
             Name("circuit_breaker", required="on"),
-            *names("CircuitBreaker set_concurrency_limit set_rate_limit"),
+            Name("CircuitBreaker", table="circuit-breakers.md"),
+            *names("set_concurrency_limit set_rate_limit"),
             *names("holder", "uniqueness"),
             *names("jobs", "concurrency"),
         ],
@@ -131,7 +135,7 @@ PAGES = {
         "Batch API",
         "[The guide](../../guides/batches.md) shows how to group jobs in a batch.",
         [
-            Name("Batch", "is_open get add progress"),
+            Name("Batch", "is_open get add progress", table="batches.md", keep="properties on_conflict"),
             result("batches.batch.Progress", "done outstanding percent"),
             Name("current_batch"),
         ],
@@ -163,7 +167,8 @@ PAGES = {
         be paused, resumed and run, but not changed or deleted. The argument `by` names who made the change.
         """,
         [
-            *names("recurring schedule"),
+            Name("recurring"),
+            Name("schedule", table="schedules.md#options"),
             result("schedules.operations.Scheduled"),
             *names("unschedule pause_schedule resume_schedule run_schedule current_slot"),
         ],
@@ -171,7 +176,11 @@ PAGES = {
     "events": Page(
         "Event API",
         "[The guide](../../guides/events.md) shows how to publish and handle events.",
-        [*names("publish publish_many subscribe"), Name("Event", "correlation_id")],
+        [
+            *names("publish publish_many"),
+            Name("subscribe", table="events.md#handlers"),
+            Name("Event", "correlation_id"),
+        ],
     ),
     "streams": Page(
         "Stream API",
@@ -180,8 +189,8 @@ PAGES = {
         names of a stream and of a consumer group. The argument `by` names who made the change.
         """,
         [
-            Name("Stream", "append append_many read head lag ensure id"),
-            Name("consume"),
+            Name("Stream", "append append_many read head lag ensure id", table="streams.md#declare", keep="name"),
+            Name("consume", table="streams.md#consume", keep="stream key"),
             Name("Entry", hide="at"),
             result("streams.stream.Lag"),
             *names("pause resume rewind repair", "streams.groups"),

@@ -7,6 +7,8 @@ A docstring is Markdown, with three additions:
 - `function()` and `SomeError` need no backticks, and become links if another page describes them.
 - `Locks:` and the text after it are for maintainers, and are left out.
 
+If a guide tabulates the options (`Name.table`), the first list only names them and links to that table.
+
 Signatures omit the types of parameters, because many of them are internal aliases.
 """
 
@@ -24,6 +26,7 @@ from pkgutil import resolve_name
 from typing import Any
 
 from generators.api_contents import INDEX, PAGES, Name
+from generators.common import ROOT, code_list
 
 SIGNATURE_WIDTH = 80
 ERROR_PARAMETERS = {"bare", "unknown"}  # They exist only to explain a wrong call.
@@ -80,7 +83,7 @@ def _class(name: Name, cls: type) -> Iterator[str]:
     if name.importable:
         path = f"class {name.module}.{name.name}"
         yield _block(_signature(name, path, cls) if name.constructor else path)
-    text = _docstring(cls)
+    text = _without_tabulated_options(name, _docstring(cls))
     if attributes := [member for member in name.members.split() if member not in _methods(name, cls)]:
         ends_with_list = ITEM.match(text.split("\n\n")[-1])
         text += "\n" if ends_with_list else "\n\n"
@@ -110,14 +113,15 @@ def _function(name: Name, owner: Any, prefix: str, attribute: str) -> Iterator[s
     """Describe a function or method together with its asynchronous version."""
     function, twin = getattr(owner, attribute), getattr(owner, f"a{attribute}", None)
     text = _docstring(function)
+    shown = text if inspect.isclass(owner) else _without_tabulated_options(name, text)
     keyword = (
         "await " if inspect.iscoroutinefunction(function) else "classmethod " if inspect.ismethod(function) else ""
     )
     signature = _signature(name, f"{keyword}{prefix}.{attribute}", function)
     if twin is None or f"a{attribute}" in name.members.split():
-        yield from (_block(signature), _prose(name, text))
+        yield from (_block(signature), _prose(name, shown))
         return
-    yield from (_block(f"{signature}\nawait {prefix}.a{attribute}(...)"), _prose(name, text))
+    yield from (_block(f"{signature}\nawait {prefix}.a{attribute}(...)"), _prose(name, shown))
     is_ours = twin.__module__.startswith("django_pgbus")  # Django's docstrings differ between its versions.
     if is_ours and (difference := ASYNC_POINTER.sub("", _docstring(twin))) not in ("", text):
         yield f"**`a{attribute}()`:** {_prose(name, difference)}"
@@ -169,6 +173,23 @@ def _result(annotation: Any) -> str:
 def _docstring(value: Any) -> str:
     assert value.__doc__, f"{value!r} needs a docstring."
     return inspect.cleandoc(value.__doc__).partition("Locks:")[0].strip()
+
+
+def _without_tabulated_options(name: Name, docstring: str) -> str:
+    """Replace the items of the first list that the guide's table describes with one item that links to it."""
+    if not name.table:
+        return docstring
+    options = next(text for text in docstring.split("\n\n") if ITEM.match(text) or text[:3] == "- `")
+    lines = re.split(r"\n(?! )", options)
+    items = {re.sub("^- |`", "", item.partition(": ")[0]): item for item in lines}
+    kept = [items.pop(label) for label in list(items) if set(label.split(", ")) <= set(name.keep.split())]
+    labels = ", ".join(items).split(", ")
+    guide = (ROOT / "docs" / "guides" / name.table.partition("#")[0]).read_text(encoding="utf-8")
+    first_cells = " ".join(re.findall(r"^\|([^|]*)", guide, re.MULTILINE))
+    missing = [option for option in labels if f"`{option}`" not in first_cells]
+    assert not missing, f"No table in {name.table} has {missing}. Add them there, or to `keep` of {name.path}."
+    link = f"- {code_list(labels)}: see [the table of options](../../guides/{name.table})."
+    return docstring.replace(options, _list("\n".join([*kept, link])))
 
 
 def _prose(name: Name, docstring: str) -> str:
