@@ -31,7 +31,7 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "shop",
-    "demo",  # Only for `manage.py demo`.
+    "demo",  # Provides `manage.py demo`, and measures the limits for it.
     "django_pgbus",
 ]
 

@@ -16,21 +16,21 @@ from pathlib import Path
 
 from django.conf import settings
 from django.db.models import Count, Q, Sum
-from shop import receipts, rows, runs
+from shop import rows
+from shop.fulfilment import MAX_GATEWAY_CALLS
 from shop.gateway import Gateway
 from shop.importing import Imported
-from shop.jobs import PATH, SHOP, open_jobs
 from shop.models import Cancellation, Customer, Order, Payment, Receipt
 from shop.orders import as_row
-from shop.tasks import MAX_GATEWAY_CALLS
 
+from demo import runs
 from demo.closing_events import add_events
 from demo.closing_ledger import add_ledger
+from demo.jobs import CHARGE_CUSTOMER, FULFIL_ORDER, IMPORT_ORDER, SHOP, TASKS, open_jobs
+from demo.mails import mailed
 from demo.table import Summary, describe_dead_letter
 from django_pgbus import Batch
 from django_pgbus.models import Archived, DeadLetter, StoredStep
-
-ROW_TASK = f"{PATH}import_order"
 
 
 @dataclass(slots=True)
@@ -75,16 +75,16 @@ def close(
     summary.add_key_figure(
         "worker processes killed", killed, "Everything below held despite kill -9." if killed else ""
     )
-    dead = list(DeadLetter.objects.filter(task__startswith=PATH).order_by("id"))
-    _add_rows(summary, path, imported, [letter for letter in dead if letter.task == ROW_TASK])
+    dead = list(DeadLetter.objects.filter(task__in=TASKS).order_by("id"))
+    _add_rows(summary, path, imported, [letter for letter in dead if letter.task == IMPORT_ORDER])
     _add_batch(summary, imported, dead)
     if again is not None:
         _add_second_import(summary, again)
-    uncharged = {_order_of(letter) for letter in dead if letter.task == f"{PATH}charge_customer"}
+    uncharged = {_order_of(letter) for letter in dead if letter.task == CHARGE_CUSTOMER}
     cancelled = _add_cancellations(summary, gateway)
-    uncharged |= cancelled - {json.loads(text)["order"] for text in _results("charge_customer")}
+    uncharged |= cancelled - {json.loads(text)["order"] for text in _results(CHARGE_CUSTOMER)}
     _add_customers(summary, uncharged)
-    stuck = cancelled | {_order_of(letter) for letter in dead if letter.task != ROW_TASK}
+    stuck = cancelled | {_order_of(letter) for letter in dead if letter.task != IMPORT_ORDER}
     _add_payments(summary, gateway, stuck)
     _add_receipts(summary, stuck)
     summary.reasons = [describe_dead_letter(letter) for letter in dead]
@@ -99,10 +99,10 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
     """Add the outcomes of the order file's rows to the summary, and report any that differ from the expected."""
     asked = expected(path, imported.date_order)
     orders = {order.order_id: as_row(order) for order in Order.objects.iterator()}
-    results = [json.loads(text) for text in _results("import_order")]
+    results = [json.loads(text) for text in _results(IMPORT_ORDER)]
     written = Counter(result["order"] for result in results if result["written"])
     again = len(results) - written.total()
-    waiting = open_jobs().get(ROW_TASK, 0)
+    waiting = open_jobs().get(IMPORT_ORDER, 0)
     lost = imported.enqueued - len(orders) - again - len(dead) - waiting
 
     summary.add("rows in the file", imported.read)
@@ -135,7 +135,7 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
 
 def _add_batch(summary: Summary, imported: Imported, dead: list[DeadLetter]) -> None:
     progress = Batch.get(imported.batch).progress()
-    reports = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER), "import")[imported.batch]
+    reports = mailed(Path(settings.SHOP_MAIL_FOLDER), "import")[imported.batch]
     summary.add("jobs in the batch", progress.total)
     summary.add("  of these failed", progress.failed, "invalid rows")
     summary.add("reports mailed", reports, f"sent twice: {max(reports - 1, 0)}")
@@ -155,7 +155,7 @@ def _add_second_import(summary: Summary, again: Imported) -> None:
 
 def _add_cancellations(summary: Summary, gateway: Gateway) -> set[int]:
     """Check the orders whose workflows were cancelled, for example in the admin, and return their numbers."""
-    jobs = Archived.objects.filter(task=f"{PATH}fulfil_order", outcome=Archived.Outcome.DISCARDED)
+    jobs = Archived.objects.filter(task=FULFIL_ORDER, outcome=Archived.Outcome.DISCARDED)
     cancelled = {_order_of(job) for job in jobs}
     collected = StoredStep.objects.filter(name="collected", state="done").values("job_id")
     shipped = {_order_of(job) for job in jobs.filter(id__in=collected)}
@@ -199,7 +199,7 @@ def _add_payments(summary: Summary, gateway: Gateway, stuck: set[int]) -> None:
 
 def _add_receipts(summary: Summary, stuck: set[int]) -> None:
     noted = set(Receipt.objects.values_list("order_id", flat=True))
-    mails = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER))
+    mails = mailed(Path(settings.SHOP_MAIL_FOLDER))
     summary.add("receipts", len(noted))
     summary.add("mails", mails.total(), "sent twice: " + str(mails.total() - len(mails)))
     orders = set(Order.objects.values_list("order_id", flat=True))
@@ -220,7 +220,7 @@ def _add_limits(summary: Summary) -> None:
 def _add_jobs(summary: Summary, dead: list[DeadLetter], killed: int) -> None:
     waiting = sum(open_jobs().values())
     summary.add("worker processes killed", killed, "by the demo; manual kills are not counted")
-    summary.add("jobs done", Archived.objects.filter(task__startswith=PATH).count())
+    summary.add("jobs done", Archived.objects.filter(task__in=TASKS).count())
     summary.add("jobs that became dead letters", len(dead))
     summary.add("jobs still waiting", waiting, "including event deliveries")
     summary.add_key_figure(
@@ -232,7 +232,7 @@ def _add_jobs(summary: Summary, dead: list[DeadLetter], killed: int) -> None:
 
 
 def _results(task: str) -> Iterator[str]:
-    done = Archived.objects.filter(task=f"{PATH}{task}", outcome=Archived.Outcome.SUCCEEDED)
+    done = Archived.objects.filter(task=task, outcome=Archived.Outcome.SUCCEEDED)
     return done.values_list("result", flat=True).iterator()
 
 

@@ -16,15 +16,15 @@ from typing import Any, Final
 
 from django.conf import settings
 from django.db.models import Count, Sum
-from shop import receipts, welcomes
+from shop import welcomes
 from shop.events import CREATED, PAID
-from shop.jobs import HANDLERS, open_jobs
 from shop.models import AuditEntry, Customer, Order, Payment, SalesDay, StockMovement, Welcome
 
+from demo.jobs import HANDLERS, SHOP, open_jobs
+from demo.mails import mailed
 from demo.table import Summary, describe_dead_letter
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message
 
-ORDER_CREATED_HANDLERS: Final = ("take_from_stock", "count_sales", "welcome", "audit")
 MAX_LISTED_FAILURES: Final = 5  # The summary lists at most this many failed event deliveries.
 
 # The number of event handler jobs for each (handler, outcome) pair.
@@ -33,7 +33,7 @@ Copies = Counter[tuple[str, str]]
 
 def add_events(summary: Summary, repeated: int) -> None:
     """Add the event checks to the summary. `repeated` is the number of `orders.created` events published twice."""
-    dead = list(DeadLetter.objects.filter(task__startswith=HANDLERS).order_by("id"))
+    dead = list(DeadLetter.objects.filter(task__in=HANDLERS).order_by("id"))
     _add_copies(summary, repeated)
     _add_stock_and_sales(summary)
     _add_audit(summary)
@@ -53,7 +53,7 @@ def _add_copies(summary: Summary, repeated: int) -> None:
     found: Counter[str] = Counter()
     for (handler, _), number in copies.items():
         found[handler] += number
-    wanted = Counter(dict.fromkeys(ORDER_CREATED_HANDLERS, orders + repeated)) + Counter(audit=payments)
+    wanted = Counter(dict.fromkeys(HANDLERS.values(), orders + repeated)) + Counter(audit=payments)
     lost = wanted.total() - found.total()
     summary.add("events published", topics.total(), f"{topics[CREATED]:,} {CREATED}, {topics[PAID]:,} {PAID}")
     summary.add("  republished", repeated, "with the same event ids")
@@ -68,7 +68,7 @@ def _add_copies(summary: Summary, repeated: int) -> None:
     summary.require("events", topics, Counter({CREATED: orders}) + Counter({PAID: payments}))
     summary.require("deliveries per handler", found, wanted)
     summary.require("copies skipped as duplicates", skipped, {"count_sales": repeated} if repeated else {})
-    counted = EventCount.objects.filter(status=EventCount.Status.SKIPPED, name__startswith=HANDLERS)
+    counted = EventCount.objects.filter(status=EventCount.Status.SKIPPED, name__startswith=SHOP)
     summary.require("skipped copies, as pgbus counted them", _sum(counted, "amount"), sum(skipped.values()))
 
 
@@ -100,7 +100,7 @@ def _add_audit(summary: Summary) -> None:
 
 def _add_welcomes(summary: Summary) -> None:
     noted = set(Welcome.objects.values_list("customer_id", flat=True))
-    mails = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER), "welcome")
+    mails = mailed(Path(settings.SHOP_MAIL_FOLDER), "welcome")
     customers = Customer.objects.values_list("pk", flat=True)
     summary.add("customers welcomed", len(noted))
     summary.add("welcome mails", mails.total(), f"sent twice: {mails.total() - len(mails)}")
@@ -110,7 +110,7 @@ def _add_welcomes(summary: Summary) -> None:
 
 def _add_failures(summary: Summary, dead: list[DeadLetter]) -> None:
     events = {letter.event_id for letter in dead}
-    failed = {(letter.task.removeprefix(HANDLERS), _customer_of(letter)) for letter in dead}
+    failed = {(HANDLERS[letter.task], _customer_of(letter)) for letter in dead}
     others = Archived.objects.filter(event_id__in=events, outcome=Archived.Outcome.SUCCEEDED).exclude(
         task__in={letter.task for letter in dead}
     )
@@ -120,13 +120,13 @@ def _add_failures(summary: Summary, dead: list[DeadLetter]) -> None:
     summary.add("  other handlers that succeeded", done, "for the same events")
     refused = {pk for pk in Customer.objects.values_list("pk", flat=True) if welcomes.is_refused(pk)}
     summary.require("handlers that failed", failed, {("welcome", pk) for pk in refused})
-    summary.require("other handlers that succeeded", done, (len(ORDER_CREATED_HANDLERS) - 1) * len(events))
+    summary.require("other handlers that succeeded", done, (len(HANDLERS) - 1) * len(events))
 
 
 def _published() -> set[tuple[str, Any]]:
     """Return the (topic, event id) of every event that has at least one handler job, in any state."""
     tables = [
-        model.objects.filter(task__startswith=HANDLERS).values_list("topic", "event_id").order_by()
+        model.objects.filter(task__in=HANDLERS).values_list("topic", "event_id").order_by()
         for model in (Message, Delayed, Archived, DeadLetter)
     ]
     return set(tables[0].union(*tables[1:]))
@@ -134,15 +134,15 @@ def _published() -> set[tuple[str, Any]]:
 
 def _copies() -> Copies:
     """Count the event handlers' jobs by handler and outcome."""
-    archived = Archived.objects.filter(task__startswith=HANDLERS).values("task", "outcome").annotate(number=Count("*"))
+    archived = Archived.objects.filter(task__in=HANDLERS).values("task", "outcome").annotate(number=Count("*"))
     found: Copies = Counter()
     for each in archived.order_by():
-        found[each["task"].removeprefix(HANDLERS), each["outcome"]] = each["number"]
-    for task in DeadLetter.objects.filter(task__startswith=HANDLERS).values_list("task", flat=True):
-        found[task.removeprefix(HANDLERS), "dead"] += 1
+        found[HANDLERS[each["task"]], each["outcome"]] = each["number"]
+    for task in DeadLetter.objects.filter(task__in=HANDLERS).values_list("task", flat=True):
+        found[HANDLERS[task], "dead"] += 1
     for task, number in open_jobs().items():
-        if task.startswith(HANDLERS):
-            found[task.removeprefix(HANDLERS), "waiting"] = number
+        if task in HANDLERS:
+            found[HANDLERS[task], "waiting"] = number
     return found
 
 

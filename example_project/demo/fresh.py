@@ -12,7 +12,7 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 from shop.carrier import KEY_PREFIX
-from shop.jobs import HANDLERS, SHOP, TITLE
+from shop.importing import TITLE
 from shop.models import (
     AuditEntry,
     Cancellation,
@@ -29,6 +29,7 @@ from shop.models import (
 )
 from shop.streams import ledger
 
+from demo.jobs import SHOP
 from django_pgbus.conf import get_settings
 from django_pgbus.models import (
     Archived,
@@ -87,8 +88,8 @@ def empty_shop() -> None:
             jobs.delete()
         for ended_model in (Archived, DeadLetter):
             ended_model.objects.filter(task__startswith=SHOP).delete()
-        ProcessedEvent.objects.filter(handler__startswith=HANDLERS).delete()
-        EventCount.objects.filter(Q(name__startswith=HANDLERS) | Q(name__startswith=TOPICS)).delete()
+        ProcessedEvent.objects.filter(handler__startswith=SHOP).delete()
+        EventCount.objects.filter(Q(name__startswith=SHOP) | Q(name__startswith=TOPICS)).delete()
         _delete_batches(Batch.objects.filter(description__startswith=TITLE))
         Semaphore.objects.exclude(key__in=Slot.objects.values("key")).delete()
         StreamLog.objects.filter(name=ledger.name).delete()  # Also deletes the stream's consumer groups.

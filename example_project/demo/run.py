@@ -13,13 +13,13 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import OutputWrapper
 from django.urls import reverse
-from shop import reports, streams
+from shop import streams
 from shop.gateway import Gateway
 from shop.importing import Imported, import_file
-from shop.jobs import has_uploads, open_jobs, remaining_steps
 
 from demo import fresh, repeats, site, stuck_orders
 from demo.closing import Summary, close
+from demo.jobs import has_uploads, open_jobs, remaining_steps, sent_subject
 from demo.progress import Progress
 from demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from demo.workers import Workers
@@ -164,7 +164,7 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
         if to_come and is_time and (victim := workers.kill_one()):
             killed, share_at_kill = now, share
             progress.print_line(f"{victim}, at {share:.0%}")
-        if report is None and (report := reports.sent_subject(batch)):
+        if report is None and (report := sent_subject(batch)):
             progress.print_line(f"Import finished and report mailed at {share:.0%}: {report}")
         for line in workers.restart_exited():
             progress.print_line(line)

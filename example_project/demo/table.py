@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from shop.jobs import last_error
+from shop.reports import last_error
 
 from django_pgbus.models import DeadLetter
 

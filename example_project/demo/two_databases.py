@@ -23,11 +23,11 @@ from typing import Final
 from django.core.management.base import OutputWrapper
 from django.db import DatabaseError, connection, connections
 from django.db.models import Count, Sum
-from shop import runs
 from shop.gateway import Gateway
 from shop.models import DayTotal, Order, Parcel, Receipt
 from shop.streams import TOTALS
 
+from demo import runs
 from demo.broker import Broker
 from demo.closing import expected
 from demo.progress import Progress

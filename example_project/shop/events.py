@@ -2,7 +2,7 @@
 The events that the shop publishes: `orders.created` and `orders.paid`.
 
 Each event is published in the transaction that saves the order or payment. There is therefore exactly one event for
-each, even if a worker is killed. The subscribers are in `handlers.py`; this module does not depend on them.
+each, even if a worker is killed. The subscribers are in `tasks.py` and `handlers.py`.
 """
 
 from __future__ import annotations

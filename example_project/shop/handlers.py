@@ -5,8 +5,8 @@ Event handlers. Each handler has its own queue and receives its own copy of each
     orders.paid     ->  audit
 
 Events are delivered at least once, and the demo publishes some twice. `take_from_stock` and `audit` detect duplicates
-by primary key. `count_sales` is declared `idempotent`, so pgbus runs it only once per event. When a handler fails, as
-`welcome` does for some customers, only that handler is retried.
+by primary key. `count_sales`, in `tasks.py`, is `idempotent`, so pgbus runs it only once per event. When a handler fails,
+as `welcome` does for some customers, only that handler is retried.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from django_pgbus import Event, subscribe
 from shop import bookkeeping, rows, welcomes
 from shop.events import CREATED
 from shop.models import Customer
+from shop.tasks import count_sales  # noqa: F401  (pgbus finds an app's handlers by importing this module)
 
 
 def welcome_backoff(error: BaseException, event: Event) -> float:
@@ -26,12 +27,6 @@ def welcome_backoff(error: BaseException, event: Event) -> float:
 def take_from_stock(event: Event) -> None:
     """Remove the ordered quantity from stock."""
     bookkeeping.take_from_stock(rows.from_json(event.payload))
-
-
-@subscribe(CREATED, queue_name="analytics", idempotent=True, transactional=True)
-def count_sales(event: Event) -> None:
-    """Add the order to its day's sales. `idempotent=True` stops a duplicate event from being counted twice."""
-    bookkeeping.count_sale(rows.from_json(event.payload))
 
 
 # An attempt also counts if the demo kills its worker. With six attempts, one is very likely to reach the mail server, so

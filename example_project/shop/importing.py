@@ -22,9 +22,10 @@ from typing import Any
 
 from django_pgbus import Batch, InvalidPayload, JobNotUnique, enqueue_many
 from shop import rows
-from shop.jobs import TITLE
-from shop.tasks import import_order, mail_broken_rows, mail_report
+from shop.reports import mail_broken_rows, mail_report
+from shop.tasks import import_order
 
+TITLE = "Import of "  # The description of an import's batch starts with this.
 _NOT_STORABLE = re.compile("[\x00\ud800-\udfff]")
 
 Line = tuple[int, dict[str, Any]]

@@ -8,10 +8,6 @@ demo's summary can recognize the duplicate.
 
 from __future__ import annotations
 
-import re
-from collections import Counter
-from pathlib import Path
-
 from django.core.mail import EmailMessage
 
 from shop.models import Order, Receipt
@@ -36,16 +32,4 @@ def build_email(order: Order, tracking_number: str) -> EmailMessage:
         ),
         to=[order.customer.email],
         headers={"Message-ID": f"<order-{order.order_id}@shop.example.com>"},
-    )
-
-
-def mailed(folder: Path, about: str = "order") -> Counter[int]:
-    """
-    Count the emails in the file backend's folder by the number in their Message-ID.
-
-    `about` selects the kind of email: "order", "import" or "welcome".
-    """
-    message_id = re.compile(rf"^Message-ID: <{about}-(\d+)@shop\.example\.com>".encode(), re.MULTILINE)
-    return Counter(
-        int(number) for file in sorted(folder.glob("*.log")) for number in message_id.findall(file.read_bytes())
     )

@@ -7,20 +7,31 @@ causes a duplicate with the same Message-ID.
 
 from __future__ import annotations
 
-import json
 from typing import Any, Final
 
 from django.core.mail import EmailMessage
 from django.db.models import JSONField, QuerySet
 from django.db.models.functions import Cast
 
-from django_pgbus import Batch
+from django_pgbus import task
 from django_pgbus.models import Archived, DeadLetter
-from shop.jobs import PATH, last_error
+from shop.retries import short_backoff
 
 TO: Final = "office@shop.example.com"
 INVALID: Final = "shop.rows.BrokenRowError"
 MAX_LISTED_ROWS: Final = 100  # The most rows that one email or page lists.
+
+
+@task(queue_name="mail", priority=10, backoff=short_backoff)
+def mail_report(batch: dict[str, Any]) -> dict[str, Any]:
+    """Email the row counts of a finished import."""
+    return {"batch": batch["id"], "mailed": send(report(batch))}
+
+
+@task(queue_name="mail", priority=10, backoff=short_backoff)
+def mail_broken_rows(batch: dict[str, Any]) -> dict[str, Any]:
+    """Email the invalid rows of a finished import, with their errors."""
+    return {"batch": batch["id"], "mailed": send(broken_rows(batch))}
 
 
 def report(batch: dict[str, Any]) -> EmailMessage:
@@ -54,8 +65,12 @@ def existing_orders(batch_id: int) -> int:
 
 
 def invalid_rows(batch_id: int) -> QuerySet[DeadLetter]:
-    """Return the dead letters of an import's invalid rows, including those that failed again after a retry."""
-    letters = DeadLetter.objects.filter(task=f"{PATH}import_order", errors__contains=[{"exception": INVALID}])
+    """
+    Return the dead letters of an import's invalid rows, including those that failed again after a retry.
+
+    A retried job leaves its batch, so the rows are found by the task's argument `batch`.
+    """
+    letters = DeadLetter.objects.filter(task="shop.tasks.import_order", errors__contains=[{"exception": INVALID}])
     letters = letters.alias(call=Cast("payload", JSONField()))
     return letters.filter(call__kwargs__batch=batch_id).order_by("id")
 
@@ -71,10 +86,8 @@ def send(letter: EmailMessage) -> str:
     return str(letter.subject)
 
 
-def sent_subject(batch: Batch) -> str | None:
-    """Return the subject of the import's report, or None if it has not been sent yet."""
-    if batch.progress().finished_at is None:
-        return None
-    done = Archived.objects.filter(task=f"{PATH}mail_report", outcome=Archived.Outcome.SUCCEEDED)
-    results = (json.loads(text) for text in done.values_list("result", flat=True))
-    return next((result["mailed"] for result in results if result["batch"] == batch.id), None)
+def last_error(letter: DeadLetter) -> str:
+    """Return the last error of a dead letter as one line."""
+    errors = letter.errors or [{}]
+    lines = (errors[-1].get("traceback") or "").strip().splitlines() or ["no error recorded"]
+    return str(lines[-1].strip())

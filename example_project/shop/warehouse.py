@@ -10,12 +10,15 @@ The warehouse cannot read the shop's tables, so the job's arguments contain ever
 
 from __future__ import annotations
 
+import logging
+
 from django.conf import settings
 
 from django_pgbus import limits_concurrency, remote, task
-from shop import runs
 from shop.models import Parcel
 from shop.rows import OrderRow
+
+logger = logging.getLogger(__name__)
 
 
 def is_connected() -> bool:
@@ -32,5 +35,10 @@ def request_parcel(order: OrderRow) -> None:
 @task(queue_name="warehouse", transactional=True)
 def pack_order(order_id: int, customer_id: int, quantity: int) -> None:
     """Pack the order's parcel."""
-    with runs.record_run("pack_order", f"customer-{customer_id}"):
-        Parcel.objects.create(order_number=order_id, quantity=quantity)
+    save_parcel(order_id, customer_id, quantity)
+
+
+def save_parcel(order_id: int, customer_id: int, quantity: int) -> None:
+    """Record that the order was packed."""
+    logger.info("Packed order %s for customer %s.", order_id, customer_id)
+    Parcel.objects.create(order_number=order_id, quantity=quantity)

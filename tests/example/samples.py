@@ -28,7 +28,7 @@ def order_file(text: str | bytes) -> Iterator[Path]:
 
 
 def enqueued(name: str) -> list[Message]:
-    return list(Message.objects.filter(task=f"shop.tasks.{name}").order_by("id"))
+    return list(Message.objects.filter(task=f"shop.{name}").order_by("id"))
 
 
 def row(**changes: str) -> rows.OrderRow:

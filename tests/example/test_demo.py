@@ -10,7 +10,7 @@ from io import StringIO
 from pathlib import Path
 from unittest import mock
 
-from demo import closing, closing_events, repeats
+from demo import closing, closing_events, jobs, repeats
 from demo.fresh import empty_shop
 from demo.progress import Progress
 from django.core.management.base import OutputWrapper
@@ -18,8 +18,8 @@ from django.test import SimpleTestCase, TestCase, override_settings
 from shop import (
     bookkeeping,
     events,
+    fulfilment,
     importing,
-    jobs,
     orders,
     payments,
     streams,
@@ -222,7 +222,7 @@ class ClosingTable(TestCase):
         assert "sales by day" in problems
 
     def test_a_wrong_skip_count_is_detected(self) -> None:
-        EventCountFactory(status="skipped", name="shop.handlers.count_sales", amount=2)
+        EventCountFactory(status="skipped", name="shop.tasks.count_sales", amount=2)
         assert "skipped copies, as pgbus counted them: 2, but should be 0" in self.problems()
 
     def test_a_copy_that_vanished_is_lost(self) -> None:
@@ -325,22 +325,22 @@ class ClosingTable(TestCase):
 
     def test_a_cancelled_order_without_its_refund_is_detected(self) -> None:
         self.ended("charge_customer", '{"order": 17}')
-        cancel(tasks.fulfil_order.enqueue(17).id)
+        cancel(fulfilment.fulfil_order.enqueue(17).id)
         assert "refunds" in self.problems()
         CancellationFactory(order=Order.objects.get(pk=17), restocked=2, refunded=Decimal("29.73"))
         assert (self.problems(), self.values()["orders cancelled"]) == ("", "1")
 
     def test_a_job_that_still_waits_is_detected(self) -> None:
-        tasks.fulfil_order.enqueue(17)
+        fulfilment.fulfil_order.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
-        tasks.call_gateway.enqueue(17)  # parked
-        assert jobs.open_jobs() == {"shop.tasks.fulfil_order": 1, "shop.tasks.call_gateway": 1}
+        fulfilment.call_gateway.enqueue(17)  # parked
+        assert jobs.open_jobs() == {"shop.fulfilment.fulfil_order": 1, "shop.fulfilment.call_gateway": 1}
         assert jobs.remaining_steps() == 2
 
     def test_each_step_knows_what_comes_after_it(self) -> None:
-        steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "fulfil_order")]
+        steps = [jobs.steps(jobs.IMPORT_ORDER), jobs.steps(jobs.FULFIL_ORDER)]
         assert steps == [8, 2]
-        assert jobs.steps(f"{jobs.HANDLERS}audit") == jobs.steps(f"{jobs.PATH}call_gateway") == 1
+        assert jobs.steps("shop.handlers.audit") == jobs.steps(jobs.CALL_GATEWAY) == 1
 
 
 class ProgressBar(SimpleTestCase):
@@ -373,7 +373,7 @@ class Demonstration(TestCase):
         deliver_published(["stock", "analytics"])
         repeats.publish_again()
         tasks.import_order.enqueue(GOOD)
-        tasks.fulfil_order.enqueue(17)
+        fulfilment.fulfil_order.enqueue(17)
         run_enqueued("workflows")
         streams.append_order(row())
         consume_stream(streams.ledger)

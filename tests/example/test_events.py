@@ -7,15 +7,17 @@ from datetime import date
 from decimal import Decimal
 
 import pytest
+from demo import jobs
 from django.core import mail
 from django.db import transaction
 from django.test import TestCase, override_settings
 from shop import (
     bookkeeping,
     events,
+    fulfilment,
     handlers,
-    jobs,
     orders,
+    reports,
     rows,
     streams,
     tasks,
@@ -52,8 +54,8 @@ from tests.example.samples import row
 
 
 def enqueued_copies() -> list[str]:
-    copies = Message.objects.filter(task__startswith=jobs.HANDLERS).order_by("task")
-    return [each.task.removeprefix(jobs.HANDLERS) for each in copies]
+    copies = Message.objects.filter(task__in=jobs.HANDLERS)
+    return sorted(jobs.HANDLERS[each.task] for each in copies)
 
 
 class Telling(TestCase):
@@ -90,7 +92,7 @@ class Telling(TestCase):
         orders.write(row())
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
             for _ in range(2):
-                run_workflow(tasks.fulfil_order.enqueue(17))
+                run_workflow(fulfilment.fulfil_order.enqueue(17))
         paid = {"order_id": 17, "amount": "29.73", "reference": "charge-17"}
         assert_published(events.PAID, paid, count=1)
         assert enqueued_copies() == ["audit"]
@@ -114,8 +116,8 @@ class Handlers(TestCase):
     def test_each_handler_has_its_own_queue_and_declares_its_idempotency(self) -> None:
         found = {
             name: (handler.queue, handler.idempotent, handler.policy.transactional)
-            for name in ("take_from_stock", "count_sales", "welcome", "audit")
-            for handler in [declared[f"{jobs.HANDLERS}{name}"]]
+            for path, name in jobs.HANDLERS.items()
+            for handler in [declared[path]]
         }
         assert found == {
             "take_from_stock": ("@stock", False, True),
@@ -145,7 +147,7 @@ class Handlers(TestCase):
             (date(1997, 1, 19), 1, 2, Decimal("29.73")),
         ]
         skipped = Archived.objects.filter(outcome=Archived.Outcome.SKIPPED)
-        assert set(skipped.values_list("task", flat=True)) == {"shop.handlers.count_sales"}
+        assert set(skipped.values_list("task", flat=True)) == {"shop.tasks.count_sales"}
 
     def test_adding_a_sale_twice_would_be_wrong(self) -> None:
         for _ in range(2):
@@ -170,7 +172,7 @@ class Handlers(TestCase):
         assert [one.error for one in delivered if one.handler != "shop.handlers.welcome"] == [None] * 3
         letter = DeadLetter.objects.get()
         assert (letter.task, letter.attempts) == ("shop.handlers.welcome", 6)
-        assert jobs.last_error(letter).endswith("550 customer-50@example.com: no such mailbox")
+        assert reports.last_error(letter).endswith("550 customer-50@example.com: no such mailbox")
         assert StockMovement.objects.exists()
         assert SalesDay.objects.get().orders == 1
         assert AuditEntry.objects.exists()

@@ -12,14 +12,13 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from demo import closing
+from demo import closing, jobs
+from demo.mails import mailed
 from django.core import mail
 from django.core.management import CommandError, call_command
 from django.test import SimpleTestCase, TestCase, override_settings
 from shop import (
     importing,
-    jobs,
-    receipts,
     reports,
     rows,
     spreadsheet,
@@ -122,7 +121,7 @@ class Importer(TestCase):
         text = HEADER + "".join(f"{number},3,1997-01-18,2,29.73\n" for number in range(1, 8))
         imported = self.load(text, chunk=3)
         assert (imported.read, imported.enqueued, imported.escaped) == (7, 7, [])
-        waiting = enqueued("import_order")
+        waiting = enqueued("tasks.import_order")
         assert [f'"order_id":"{number}"' in job.payload for number, job in enumerate(waiting, 1)] == [True] * 7
         assert {job.queue for job in waiting} == {"imports"}
 
@@ -132,7 +131,7 @@ class Importer(TestCase):
             + b"1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,29.73\n3,x,1997-01-18,2,29.73\n4,3,1997-01-18,2,29.73\n"
         )
         assert (imported.read, imported.enqueued, imported.escaped) == (4, 4, [3])
-        payloads = [job.payload for job in enqueued("import_order")]
+        payloads = [job.payload for job in enqueued("tasks.import_order")]
         assert "3\\\\x00" in payloads[1]
 
     @override_settings(PGBUS={"MAX_PAYLOAD_BYTES": 1000})
@@ -164,7 +163,7 @@ class Importer(TestCase):
         first, second = self.load(text), self.load(text)
         assert (first.enqueued, first.duplicates) == (2, [4])
         assert (second.enqueued, second.duplicates) == (0, [2, 3, 4])
-        assert len(enqueued("import_order")) == 2
+        assert len(enqueued("tasks.import_order")) == 2
         run_enqueued(queues=["imports"], raise_failures=False)
         third = self.load(text)  # done, so it goes through once more, and changes nothing
         assert (third.enqueued, third.duplicates) == (2, [4])
@@ -195,14 +194,14 @@ class Importer(TestCase):
         imported = self.load(HEADER + "".join(line.format(number) for number in (1, 2, 3, 2)), chunk=2)
         batch = BatchRow.objects.get()
         assert (imported.batch, batch.description) == (batch.id, "Import of orders.csv")
-        assert {job.batch_id for job in enqueued("import_order")} == {batch.id}
+        assert {job.batch_id for job in enqueued("tasks.import_order")} == {batch.id}
         assert sum(BatchCount.objects.values_list("added", flat=True)) == imported.enqueued == 3
 
     def test_an_interrupted_import_leaves_nothing(self) -> None:
         with pytest.raises(OSError, match="pipe"):
             self.load(HEADER + "1,3,1997-01-18,2,5\n", on_chunk=mock.Mock(side_effect=OSError("broken pipe")))
         assert not BatchRow.objects.exists()
-        assert not enqueued("import_order")
+        assert not enqueued("tasks.import_order")
 
 
 @override_settings(MAILERS={"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}})  # Django 6.1
@@ -217,12 +216,12 @@ class Reports(TestCase):
 
     def test_the_end_of_an_import_is_mailed_with_its_counts(self) -> None:
         imported = self.load(self.TEXT)
-        assert len(enqueued("mail_report")) == len(enqueued("mail_broken_rows")) == 1
+        assert len(enqueued("reports.mail_report")) == len(enqueued("reports.mail_broken_rows")) == 1
         batch = Batch.get(imported.batch)
-        assert reports.sent_subject(batch) is None
+        assert jobs.sent_subject(batch) is None
         run_enqueued(queues=["mail"])
         report, broken = sorted(mail.outbox, key=lambda letter: "not imported" in letter.subject)
-        assert report.subject == reports.sent_subject(batch) == "Import of orders.csv: 1 of 3 rows are orders"
+        assert report.subject == jobs.sent_subject(batch) == "Import of orders.csv: 1 of 3 rows are orders"
         assert report.message()["Message-ID"] == f"<import-{imported.batch}@shop.example.com>"
         assert broken.subject == "Import of orders.csv: 2 rows were not imported"
         assert "line 3: placed_on '1997-02-30' is not a date" in broken.body
@@ -241,15 +240,15 @@ class Reports(TestCase):
 
     def test_no_list_of_broken_rows_where_there_are_none(self) -> None:
         self.load(HEADER + "1,3,1997-01-18,2,29.73\n")
-        assert len(enqueued("mail_report")) == 1
-        assert not enqueued("mail_broken_rows")
+        assert len(enqueued("reports.mail_report")) == 1
+        assert not enqueued("reports.mail_broken_rows")
 
     def test_nothing_is_reported_before_the_last_row_has_ended(self) -> None:
         with order_file(self.TEXT) as path:
             imported = importing.import_file(path)
         run_enqueued(queues=["mail"])
-        assert not enqueued("mail_report")
-        assert reports.sent_subject(Batch.get(imported.batch)) is None
+        assert not enqueued("reports.mail_report")
+        assert jobs.sent_subject(Batch.get(imported.batch)) is None
         assert jobs.remaining_steps() == 3 * jobs.steps("shop.tasks.import_order") + 1
 
     def test_a_file_whose_orders_are_already_being_imported_adds_nothing(self) -> None:
@@ -259,7 +258,7 @@ class Reports(TestCase):
         run_enqueued(queues=["mail"])
         (report,) = mail.outbox
         assert report.subject == "Import of orders.csv: nothing was imported"
-        assert receipts.mailed(Path("nowhere"), "import")[again.batch] == 0
+        assert mailed(Path("nowhere"), "import")[again.batch] == 0
 
 
 class Files(SimpleTestCase):

@@ -8,11 +8,12 @@ import re
 from datetime import date
 
 import pytest
+from demo import jobs
 from django.contrib.auth import get_user_model
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.core.management import call_command
 from django.urls import reverse
-from shop import importing, jobs, rows, uploads
+from shop import importing, rows, uploads
 from shop.models import Export, Order
 
 from django_pgbus.models import Batch, DeadLetter

@@ -5,33 +5,48 @@ from __future__ import annotations
 import json
 
 from django.db.models import Count
+from shop.importing import TITLE
 
-from django_pgbus.models import Batch, BlockedExecution, DeadLetter, Delayed, Message
+import django_pgbus
+from django_pgbus.models import Archived, Batch, BlockedExecution, Delayed, Message
 
 SHOP = "shop."
-PATH = f"{SHOP}tasks."
-HANDLERS = f"{SHOP}handlers."
-TITLE = "Import of "  # The description of an import's batch starts with this.
+IMPORT_ORDER = "shop.tasks.import_order"
+CHARGE_CUSTOMER = "shop.tasks.charge_customer"
+FULFIL_ORDER = "shop.fulfilment.fulfil_order"
+CALL_GATEWAY = "shop.fulfilment.call_gateway"
+MAIL_REPORT = "shop.reports.mail_report"
+# The tasks whose jobs the summary counts.
+TASKS = (
+    IMPORT_ORDER,
+    CHARGE_CUSTOMER,
+    FULFIL_ORDER,
+    CALL_GATEWAY,
+    "shop.fulfilment.undo_order",
+    MAIL_REPORT,
+    "shop.reports.mail_broken_rows",
+)
+# The event handlers' paths, and the names under which the summary lists them.
+HANDLERS = {
+    "shop.handlers.take_from_stock": "take_from_stock",
+    "shop.tasks.count_sales": "count_sales",
+    "shop.handlers.welcome": "welcome",
+    "shop.handlers.audit": "audit",
+}
 
 # The steps (jobs, event handlers and stream consumers) that each task can trigger when it succeeds.
 NEXT = {
-    "tasks.import_order": (
-        "tasks.fulfil_order",
-        "handlers.take_from_stock",
-        "handlers.count_sales",
-        "handlers.welcome",
-        "handlers.audit",
-        "streams.keep_totals",  # Not a job, but the demo also waits for the ledger entry to be consumed.
-    ),
-    "tasks.fulfil_order": ("handlers.audit",),
+    # `keep_totals` is not a job, but the demo also waits for the ledger entry to be consumed.
+    IMPORT_ORDER: (FULFIL_ORDER, *HANDLERS, "shop.streams.keep_totals"),
+    FULFIL_ORDER: ("shop.handlers.audit",),
 }
 # The jobs that `fulfil_order` waits for. It is unfinished while they run, so they are not counted separately.
-CHILDREN = (f"{PATH}charge_customer", f"{PATH}call_gateway", f"{SHOP}carrier.collect_parcel")
+CHILDREN = (CHARGE_CUSTOMER, CALL_GATEWAY, "shop.carrier.collect_parcel")
 
 
 def steps(job: str) -> int:
     """Return the most steps that this job can lead to, counting the job itself."""
-    return 1 + sum(map(steps, NEXT.get(job.removeprefix(SHOP), ())))
+    return 1 + sum(map(steps, NEXT.get(job, ())))
 
 
 def open_jobs() -> dict[str, int]:
@@ -65,8 +80,10 @@ def has_uploads() -> bool:
     return any(json.loads(text).get("owner") for text in imports.values_list("properties", flat=True))
 
 
-def last_error(letter: DeadLetter) -> str:
-    """Return the last error of a dead letter as one line."""
-    errors = letter.errors or [{}]
-    lines = (errors[-1].get("traceback") or "").strip().splitlines() or ["no error recorded"]
-    return str(lines[-1].strip())
+def sent_subject(batch: django_pgbus.Batch) -> str | None:
+    """Return the subject of the import's report, or None if it has not been sent yet."""
+    if batch.progress().finished_at is None:
+        return None
+    done = Archived.objects.filter(task=MAIL_REPORT, outcome=Archived.Outcome.SUCCEEDED)
+    results = (json.loads(text) for text in done.values_list("result", flat=True))
+    return next((result["mailed"] for result in results if result["batch"] == batch.id), None)

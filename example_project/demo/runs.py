@@ -4,18 +4,41 @@ Measure how many concurrency-limited jobs ran at the same time.
 Each job records its start and end time by the database's clock, inside its transaction if it has one. A run that was
 killed, or whose job was given to another worker, is not recorded, because the time at which it lost its concurrency
 slot is unknown.
+
+`install()` wraps the functions that do the jobs' work, so that the shop has no code for measuring. A middleware cannot do
+this: it ends after a transactional job has committed, when the next job may already have the slot.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import datetime
+from functools import wraps
+from typing import Any
 
 from django.db import connection
-
+from shop import payments, warehouse
 from shop.models import Run
+
+
+def install() -> None:
+    """Record the runs of `charge_customer`, `call_gateway` and `pack_order` in this process."""
+    _measure(payments, "charge", "charge_customer", lambda order: f"customer-{order.customer_id}")
+    _measure(payments, "request_charge", "call_gateway", lambda order: "gateway", payments.GatewayError)
+    _measure(warehouse, "save_parcel", "pack_order", lambda order_id, customer_id, quantity: f"customer-{customer_id}")
+
+
+def _measure(module: Any, name: str, task: str, key: Callable[..., str], *failing: type[Exception]) -> None:
+    function = getattr(module, name)
+
+    @wraps(function)
+    def measured(*args: Any) -> Any:
+        with record_run(task, key(*args), *failing):
+            return function(*args)
+
+    setattr(module, name, measured)
 
 
 def clock() -> datetime:
