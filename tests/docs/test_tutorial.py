@@ -22,7 +22,7 @@ import pytest
 
 from tests.support.pages import ROOT, Block, blocks_of, text_of
 
-pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(300)]
 
 PATIENCE = 60.0
 PASSWORD = "only for this test"

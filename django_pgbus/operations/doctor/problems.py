@@ -72,7 +72,9 @@ def grade_of_error(error: Exception) -> Grade:
 def with_problems(subject: str, findings: Sequence[Finding], report: HealthReport | Exception) -> Findings:
     """Yield a check's findings and the problems of its subject. A problem replaces the "ok" for the whole subject."""
     if isinstance(report, Exception):
-        problems = [Finding(grade_of_error(report), subject, f"the status could not be read: {first_line(report)}")]
+        may_hide_failure = (subject, Grade.FAIL) in GRADING.values()
+        grade = grade_of_error(report) if may_hide_failure else Grade.WARN
+        problems = [Finding(grade, subject, f"the status could not be read: {first_line(report)}")]
     elif report.workers is None and subject in {"heartbeats", "queues"}:
         problems = [Finding(Grade.WARN, subject, "the workers could not be read")]
     else:

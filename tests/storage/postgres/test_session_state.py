@@ -56,7 +56,7 @@ def test_other_statements_are_not():
     assert [sql for sql in HARMLESS if changes_session(sql)] == []
 
 
-@pytest.mark.parametrize("package", ["queues", "jobs", "events", "streams", "limits", "batches"])
+@pytest.mark.parametrize("package", ["storage.queues", "storage.jobs", "events", "streams", "limits", "batches"])
 def test_the_statements_that_jobs_run_for_pgbus_cost_no_reconnect(package):
     modules = [module for name, module in sys.modules.copy().items() if name.startswith(f"django_pgbus.{package}.")]
     found = {name: value for module in modules for name, value in vars(module).items() if type(value) is Statement}
