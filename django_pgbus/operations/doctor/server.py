@@ -14,7 +14,7 @@ from django_pgbus.operations.doctor import server_sql
 from django_pgbus.runtime.plugins.findings import Finding, Findings, Grade
 from django_pgbus.storage.postgres.listen import CHANNEL, SELF_TEST_SECONDS, Listener
 
-NEWEST_TESTED_POSTGRES: Final = 19  # A system check enforces the oldest version.
+NEWEST_TESTED_POSTGRES: Final = 18  # A system check enforces the oldest version.
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
 
 
