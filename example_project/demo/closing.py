@@ -17,7 +17,7 @@ from pathlib import Path
 from django.conf import settings
 from django.db.models import Count, Q, Sum
 from shop import rows
-from shop.fulfilment import MAX_GATEWAY_CALLS
+from shop.fulfillment import MAX_GATEWAY_CALLS
 from shop.gateway import Gateway
 from shop.importing import Imported
 from shop.models import Cancellation, Customer, Order, Payment, Receipt

@@ -13,8 +13,8 @@ from django_pgbus.models import Archived, Batch, BlockedExecution, Delayed, Mess
 SHOP = "shop."
 IMPORT_ORDER = "shop.tasks.import_order"
 CHARGE_CUSTOMER = "shop.tasks.charge_customer"
-FULFIL_ORDER = "shop.fulfilment.fulfil_order"
-CALL_GATEWAY = "shop.fulfilment.call_gateway"
+FULFIL_ORDER = "shop.fulfillment.fulfil_order"
+CALL_GATEWAY = "shop.fulfillment.call_gateway"
 MAIL_REPORT = "shop.reports.mail_report"
 # The tasks whose jobs the summary counts.
 TASKS = (
@@ -22,7 +22,7 @@ TASKS = (
     CHARGE_CUSTOMER,
     FULFIL_ORDER,
     CALL_GATEWAY,
-    "shop.fulfilment.undo_order",
+    "shop.fulfillment.undo_order",
     MAIL_REPORT,
     "shop.reports.mail_broken_rows",
 )

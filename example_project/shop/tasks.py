@@ -1,7 +1,7 @@
 """
 Start here: a unique import, a limited charge and an idempotent handler.
 
-    a row of a file -> import_order -> fulfil_order (a workflow, in `fulfilment.py`) -> charge_customer
+    a row of a file -> import_order -> fulfil_order (a workflow, in `fulfillment.py`) -> charge_customer
                                     -> the event `orders.created` -> count_sales
 
 All three are `transactional`: their writes, the jobs and events that they send, and their own completion commit
@@ -14,7 +14,7 @@ import logging
 from typing import Any
 
 from django_pgbus import Event, ensures_uniqueness, limits_concurrency, subscribe, task
-from shop import bookkeeping, events, fulfilment, orders, payments, retries, rows, streams, warehouse
+from shop import bookkeeping, events, fulfillment, orders, payments, retries, rows, streams, warehouse
 from shop.models import Order
 
 logger = logging.getLogger(__name__)
@@ -37,7 +37,7 @@ def write_order(order: rows.OrderRow) -> dict[str, Any]:
     written = orders.write(order)
     if written:
         events.order_created(order, nth_of_customer=written)
-        fulfilment.fulfil_order.enqueue(order.order_id)
+        fulfillment.fulfil_order.enqueue(order.order_id)
         if warehouse.is_connected():
             warehouse.request_parcel(order)
         streams.append_order(order)  # Append last: consumers cannot pass this entry until the transaction ends.

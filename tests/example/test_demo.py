@@ -18,7 +18,7 @@ from django.test import SimpleTestCase, TestCase, override_settings
 from shop import (
     bookkeeping,
     events,
-    fulfilment,
+    fulfillment,
     importing,
     orders,
     payments,
@@ -325,16 +325,16 @@ class ClosingTable(TestCase):
 
     def test_a_cancelled_order_without_its_refund_is_detected(self) -> None:
         self.ended("charge_customer", '{"order": 17}')
-        cancel(fulfilment.fulfil_order.enqueue(17).id)
+        cancel(fulfillment.fulfil_order.enqueue(17).id)
         assert "refunds" in self.problems()
         CancellationFactory(order=Order.objects.get(pk=17), restocked=2, refunded=Decimal("29.73"))
         assert (self.problems(), self.values()["orders cancelled"]) == ("", "1")
 
     def test_a_job_that_still_waits_is_detected(self) -> None:
-        fulfilment.fulfil_order.enqueue(17)
+        fulfillment.fulfil_order.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
-        fulfilment.call_gateway.enqueue(17)  # parked
-        assert jobs.open_jobs() == {"shop.fulfilment.fulfil_order": 1, "shop.fulfilment.call_gateway": 1}
+        fulfillment.call_gateway.enqueue(17)  # parked
+        assert jobs.open_jobs() == {"shop.fulfillment.fulfil_order": 1, "shop.fulfillment.call_gateway": 1}
         assert jobs.remaining_steps() == 2
 
     def test_each_step_knows_what_comes_after_it(self) -> None:
@@ -373,7 +373,7 @@ class Demonstration(TestCase):
         deliver_published(["stock", "analytics"])
         repeats.publish_again()
         tasks.import_order.enqueue(GOOD)
-        fulfilment.fulfil_order.enqueue(17)
+        fulfillment.fulfil_order.enqueue(17)
         run_enqueued("workflows")
         streams.append_order(row())
         consume_stream(streams.ledger)

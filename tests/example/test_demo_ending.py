@@ -6,7 +6,7 @@ import pytest
 from demo.jobs import remaining_steps
 from demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from demo.table import Summary
-from shop import carrier, fulfilment
+from shop import carrier, fulfillment
 
 from django_pgbus.models import Archived
 from django_pgbus.testing import run_enqueued
@@ -71,7 +71,7 @@ def test_a_finished_child_job_is_progress(db):
 
 def test_a_workflow_step_is_progress_although_the_bar_stands_still(db, settings):
     settings.SHOP_GRACE_PERIOD = 3600
-    fulfilment.fulfil_order.enqueue(OrderFactory().pk)
+    fulfillment.fulfil_order.enqueue(OrderFactory().pk)
     remaining = remaining_steps()
     stalls = StallDetector("default")
     assert not stalls.is_stalled(remaining, now=0)

@@ -14,7 +14,7 @@ from django.test import TestCase, override_settings
 from shop import (
     bookkeeping,
     events,
-    fulfilment,
+    fulfillment,
     handlers,
     orders,
     reports,
@@ -92,7 +92,7 @@ class Telling(TestCase):
         orders.write(row())
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
             for _ in range(2):
-                run_workflow(fulfilment.fulfil_order.enqueue(17))
+                run_workflow(fulfillment.fulfil_order.enqueue(17))
         paid = {"order_id": 17, "amount": "29.73", "reference": "charge-17"}
         assert_published(events.PAID, paid, count=1)
         assert enqueued_copies() == ["audit"]
