@@ -21,8 +21,8 @@ from tests.support.pages import PAGES, ROOT, blocks_of, is_generated
 pytestmark = [pytest.mark.timeout(600)]
 
 # An example may use the reader's own names without defining them, but it must import these.
-# In an example, `migrations` is Django's module. `dir()` lists ours once another test has imported it.
-MUST_BE_IMPORTED = {*dir(django_pgbus), *sys.stdlib_module_names} - {"migrations"}
+# In an example, `migrations` and `operations` are Django's. `dir()` lists ours once another test has imported them.
+MUST_BE_IMPORTED = {*dir(django_pgbus), *sys.stdlib_module_names} - {"migrations", "operations"}
 
 # pyright rejects factory-boy's documented `class Meta` and `factory.Sequence` in any project.
 FACTORY_BOY = "\n# pyright: reportIncompatibleVariableOverride=false, reportPrivateImportUsage=false\n"

@@ -1,11 +1,13 @@
 """The steps that `fill.py` and `drain.py` add for this app. `jobs` maps the name of each job to its id."""
 
 from app_0_9_0.scenario import pgbus
+from layout import private_module
 
 from django_pgbus import models
-from django_pgbus.formats.document import rerun_in
 
 from . import tasks
+
+document = private_module("storage.formats.document")
 
 # A job, its rerun, and the rerun of that rerun, which still waits when the dump is written.
 LABELS = ("label", "label again", "label once more")
@@ -40,8 +42,8 @@ def after_workers(enqueue, jobs):
 def after_upgrade(jobs):
     """Return which job each waiting rerun repeats. The job of the event comes from `app_0_9_0`."""
     names = {int(jobs[name]): name for name in LABELS}
-    label_rerun = rerun_in(models.Message.objects.get(id=jobs["label once more"]).payload)
-    event_rerun = rerun_in(models.Message.objects.filter(topic="notices.ready").earliest("id").payload)
+    label_rerun = document.rerun_in(models.Message.objects.get(id=jobs["label once more"]).payload)
+    event_rerun = document.rerun_in(models.Message.objects.filter(topic="notices.ready").earliest("id").payload)
     mailed = models.Archived.objects.get(id=event_rerun.original)
     return {
         "label_rerun": {"original": names[label_rerun.original], "first": names[label_rerun.first]},

@@ -8,12 +8,14 @@ from app_0_3_0.celery_app import app, note
 from celery import group
 from django.core.management import call_command
 from django.db import connection
+from layout import private_module
 
 from django_pgbus import cancel, concurrency, models, publish
 from django_pgbus.contrib.celery import canvases
-from django_pgbus.joblogs.reading import logs_of
 
 from . import tasks
+
+job_logs = private_module("runtime.joblogs.reading")
 
 # A project's trigger keeps calling pgbus_append() after an upgrade.
 TRIGGER = """
@@ -87,6 +89,6 @@ def after_upgrade(jobs):
 
 def after_drain(jobs):
     return {
-        "logs": [[log.attempt, log.head.partition(": ")[2]] for log in logs_of(int(jobs["logged"]))],
+        "logs": [[log.attempt, log.head.partition(": ")[2]] for log in job_logs.logs_of(int(jobs["logged"]))],
         "canvas_jobs": len(canvases.jobs_of(["last-id"], 10)),
     }

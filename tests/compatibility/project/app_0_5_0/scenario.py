@@ -7,14 +7,18 @@ from uuid import UUID
 from app_0_2_0.middleware import use_tenant
 from app_0_4_0.scenario import execute
 from django.db import transaction
+from layout import private_module
 from upgrade_app.tasks import echo
 
 from django_pgbus import cancel, models, pause_schedule, publish, schedule, workflows
 from django_pgbus.exceptions import InvalidSchedule, JobNotUnique
-from django_pgbus.releases import call_shapes, known, task_modules
 
 from . import tasks
 from .models import Row
+
+call_shapes = private_module("storage.releases.call_shapes")
+known = private_module("storage.releases.known")
+task_modules = private_module("storage.releases.task_modules")
 
 TENANTS = ("north", "south")
 

@@ -6,16 +6,19 @@ from app_0_5_0.tasks import receiving
 from django.conf import settings
 from django.db.models import F
 from django.test import override_settings
+from layout import private_module
 from upgrade_app.tasks import echo
 
 from django_pgbus import Batch, cancel, models, uniqueness, workflows
-from django_pgbus.jobs import constraints, operations
 from django_pgbus.limits.promoting import promote_parked
-from django_pgbus.queues import sweeps
 from django_pgbus.streams import groups
 
 from . import tasks
 from .streams import transfers
+
+constraints = private_module("storage.jobs.constraints")
+operations = private_module("storage.jobs.operations")
+sweeps = private_module("storage.queues.sweeps")
 
 GROUPS = ("atomic", "plain")
 

@@ -53,12 +53,8 @@ def test_the_job_is_queued_last_with_all_its_fields():
     (waiting,) = put(queue="mail", priority=4)
     assert lifecycle.run_now([id]).in_line == {id}
     after = Message.objects.values().get(id=id)
-    kept = before.keys() - {
-        "due_at",
-        "reason",
-        "debounce_key",
-        "first_call_at",
-    }  # Only delayed jobs have these columns.
+    only_of_delayed_jobs = {"due_at", "reason", "debounce_key", "first_call_at", "released_key", "released_at"}
+    kept = before.keys() - only_of_delayed_jobs
     assert {name: after[name] for name in kept} == {name: before[name] for name in kept}
     assert (after["attempts"], len(after["errors"]), after["suspect"]) == (1, 1, False)
     assert [d.id for d in claim(levels=[Level("mail", 4)])] == [waiting, id]
