@@ -332,6 +332,40 @@ SCENARIOS_0_11_0 = {
     "merged_drafts": 1,
     "lag_of_bookings": 0,
 }
+# What the dumps of 0.12.0 and later add, together with the above.
+TURNS = ["sync ann 1", "sync bob 1", "sync ann 2", "sync bob 2", "sync ann 3"]
+SUCCEEDING_0_12_0 = [
+    *TURNS,
+    *("export ann 1", "export ann 2", "export bob 1", "ahead of the retry", "preview 2"),
+    *("north's first till", "till in north", "till in south", "member in north"),
+]
+JOBS_0_12_0 = {
+    **JOBS_0_11_0,
+    **dict.fromkeys(SUCCEEDING_0_12_0, job("SUCCESSFUL")),
+    "sync ann 0": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "released retry": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "preview 1": job("SUCCESSFUL", errors=[WORKER_LOST]),
+}
+CALLS_0_12_0 = [
+    *CALLS_0_11_0,
+    *SUCCEEDING_0_12_0,
+    *("released retry", "preview 1", "price 200", "price 300", "supply ann"),
+]
+EVENTS_0_12_0 = [
+    *EVENTS_0_11_0,
+    *(3 * [["prices.changed", "skipped"], ["prices.changed", "succeeded"]]),
+    *(2 * [["stock.ordered", "succeeded"]]),
+]
+SCENARIOS_0_12_0 = {
+    **SCENARIOS_0_11_0,
+    "awaiting_a_turn": ["sync ann 2", "sync ann 3", "sync bob 1", "sync bob 2"],
+    "over_its_share": ["export ann 2"],
+    "behind_its_tenant": ["till in north"],
+    "released_key": "scanner",
+    "preview_waits": True,
+    "see_the_batch": ["north"],
+    "releases_with_a_replacement": 1,
+}
 
 
 # Calls that must keep their order, in each dump that holds them
@@ -346,11 +380,14 @@ SEQUENCES = [
     ["refund a1", "refund a3", "refund a4"],
     ["posting 1", "posting 2"],
     ["booking a1", "booking a3"],
+    TURNS,
+    ["export ann 1", "export ann 2"],
+    ["ahead of the retry", "released retry"],
 ]
 
 
 def test_the_newest_dump_holds_every_sequence():
-    assert {call for sequence in SEQUENCES for call in sequence} <= {*CALLS, *CALLS_0_11_0}
+    assert {call for sequence in SEQUENCES for call in sequence} <= {*CALLS, *CALLS_0_12_0}
 
 
 class Dump(NamedTuple):
@@ -397,6 +434,9 @@ DUMPS = {
     ),
     "0.11.0": Dump(
         JOBS_0_11_0, CALLS_0_11_0, SCENARIOS_0_11_0, left(delayed=2, dead=7, archived=155), EVENTS_0_11_0, claims=15
+    ),
+    "0.12.0": Dump(
+        JOBS_0_12_0, CALLS_0_12_0, SCENARIOS_0_12_0, left(delayed=2, dead=7, archived=180), EVENTS_0_12_0, claims=18
     ),
 }
 DUMPS["0.10.1"] = DUMPS["0.10.0"]  # It stores nothing new.

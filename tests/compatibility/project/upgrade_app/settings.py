@@ -46,3 +46,5 @@ if release >= (0, 10):
     INSTALLED_APPS += ["app_0_10_0"]
 if release >= (0, 11):
     INSTALLED_APPS += ["app_0_11_0"]
+if release >= (0, 12):
+    INSTALLED_APPS += ["app_0_12_0"]
