@@ -57,3 +57,13 @@ def test_the_entry_of_a_large_selection_is_in_the_history_of_its_jobs(language, 
         jobs = sorted(stats.jobs([*ids[:3], ids[4]]), key=lambda job: -job.id)
         log_changes(request, jobs, "Changed.", each_job=False)
     assert [len(history(admin_client, "delayed", id)) for id in ids] == [1, 1, 1, 0, 1, 0]
+
+
+def test_only_the_newest_large_selections_are_searched(admin_client, admin_user, rf, monkeypatch):
+    monkeypatch.setattr("django_pgbus.admin.jobs.history.MAX_SELECTIONS", 2)
+    ids = [DelayedFactory().pk for _ in range(3)]
+    request = rf.get("/")
+    request.user = admin_user
+    for id in ids:
+        log_changes(request, stats.jobs([id]), "Changed.", each_job=False)
+    assert [len(history(admin_client, "delayed", id)) for id in ids] == [0, 1, 1]
