@@ -8,13 +8,13 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
+from django_pgbus.models import Archived, BlockedExecution, ConsumerGroup, DeadLetter, Delayed, Message, StreamLog
 from django_pgbus.runtime.execution import runnable
 from django_pgbus.storage.queues.stats import Count
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.stats import stream_states
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.support.factories import BlockedExecutionFactory, DeadLetterFactory, DelayedFactory
+from tests.support.factories import BlockedExecutionFactory, DeadLetterFactory, DelayedFactory, EntryExceptionFactory
 from tests.support.locks_page import confirm
 from tests.support.ranges import a_group, a_stream, empty_registries
 from tests.support.sessions import execute
@@ -149,6 +149,13 @@ def test_the_page_counts_retrying_jobs(stream, admin_client):
     context = page(admin_client, stream).context
     assert [row["failed"] for row in context["groups"]["rows"]] == ["", "3"]
     assert context["cards"][-2]["number"] == "3"
+
+
+def test_retrying_jobs_do_not_hide_waiting_entries(stream, admin_client):
+    move_jobs_to(Delayed)
+    EntryExceptionFactory(group=ConsumerGroup.objects.get(name="totals"))
+    _audit, totals = page(admin_client, stream).context["groups"]["rows"]
+    assert (totals["failed"], totals["waiting"].split()[0]) == ("3", "1")
 
 
 def test_a_user_who_may_not_view_jobs_gets_the_count_without_a_link(stream, login):

@@ -10,7 +10,7 @@ to handle, and `lag` all later positions, including those of rolled-back appends
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -60,8 +60,10 @@ def stream_context(
     retrying_entries = stats.retrying_by_group(group.id for group in stream.groups)
     retrying_jobs = stats.retrying_jobs(stream)
     retrying_by_group = {id: count + retrying_jobs.get(id, Count(0)) for id, count in retrying_entries.items()}
+    waiting_by_group = {group.id: _count_waiting(group, retrying_entries[group.id]) for group in stream.groups}
     group_rows = [
-        _group_row(admin, request, stream, group, snapshot, retrying_by_group[group.id]) for group in stream.groups
+        _group_row(admin, request, stream, group, snapshot, retrying_by_group[group.id], waiting_by_group[group.id])
+        for group in stream.groups
     ]
     return {
         "title": gettext("Stream %(name)s") % {"name": formatting.printable(stream.name)},
@@ -71,7 +73,7 @@ def stream_context(
         "entries_url": admin.url("entries", stream.id) if _may_read_entries(admin, request, stream) else "",
         "history_url": admin.url("history", stream.id),
         "warnings": list(stream_labels.stream_warnings(stream, snapshot.workers)),
-        "cards": _cards(stream, retrying_by_group),
+        "cards": _cards(stream, sum(retrying_by_group.values(), Count(0)), sum(waiting_by_group.values(), Count(0))),
         "groups": {
             "rows": group_rows,
             "decides": any(row["decisions"] for row in group_rows),  # Otherwise the template omits the column.
@@ -89,12 +91,10 @@ def _may_read_entries(admin: ObjectActionAdmin, request: HttpRequest, stream: St
     return stream.has_log and admin.has_all(request, entries.VIEW_PERMISSION)
 
 
-def _cards(stream: StreamState, retrying_by_group: Mapping[int, Count]) -> list[dict[str, Any]]:
+def _cards(stream: StreamState, retrying: Count, waiting: Count) -> list[dict[str, Any]]:
     oldest = stream.oldest_seconds
     longest_wait = stream.longest_wait
     partitions_text = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)
-    retrying = sum(retrying_by_group.values(), Count(0))
-    waiting = sum((_count_waiting(group, retrying_by_group[group.id]) for group in stream.groups), Count(0))
     return [
         {"label": _("newest position"), "number": formatting.number(stream.head)},
         {
@@ -139,6 +139,7 @@ def _group_row(
     group: GroupState,
     snapshot: SystemSnapshot,
     retrying: Count,
+    waiting: Count,
 ) -> dict[str, Any]:
     """Return the template row for a consumer group: its status, counts and action buttons."""
     badges = []
@@ -168,7 +169,7 @@ def _group_row(
         "leases": formatting.count(group.leases) if group.leases else "",
         "failed": formatting.count(retrying) if retrying else "",
         "failed_url": failed.list_url(group, Section.RETRYING),
-        "waiting": _waiting_note(_count_waiting(group, retrying)),
+        "waiting": _waiting_note(waiting),
         "dead": formatting.count(group.all_dead) if group.all_dead else "",
         # These select the plural forms.
         "many": {"leases": group.leases.number, "failed": retrying.number, "dead": group.all_dead.number},
