@@ -39,7 +39,7 @@ def a_fulfilled_order():
         failed_at=at(45).isoformat(),
     )
     job = ArchivedFactory(
-        task="shop.tasks.fulfil_order",
+        task="shop.fulfillment.fulfil_order",
         payload=rows.payload(1043),
         result='{"order": 1043, "mailed": true}',
         attempts=2,
@@ -49,9 +49,9 @@ def a_fulfilled_order():
         started_at=at(94),
         finished_at=at(100),
     )
-    for name, start, end in (("charge_customer", 21, 26), ("call_gateway", 25, 35)):
+    for name, start, end in (("tasks.charge_customer", 21, 26), ("fulfillment.call_gateway", 25, 35)):
         times = {"enqueued_at": at(20), "started_at": at(start), "finished_at": at(end)}
-        ArchivedFactory(task=f"shop.tasks.{name}", batch_id=batch.pk, **times)
+        ArchivedFactory(task=f"shop.{name}", batch_id=batch.pk, **times)
     step = partial(StoredStepFactory.build, job_id=job.pk)
     steps = [
         step(number=1, name="grace-period", started_at=at(5), finished_at=at(20), kind="sleep", due_at=at(20)),
