@@ -172,8 +172,8 @@ def _is_still_claimed(delivery: Delivery) -> bool:
         with shortages.waiting_at_most(0.0):
             claim = scope.outside_job(read_claim)
     except Exception:
-        # The outcome may yet be stored, so report it. At worst, another worker has the job and reports it too.
-        return True
+        # Unless the lease is known to be lost, the outcome may yet be stored. At worst, another worker reports it too.
+        return not aborting.is_gone(delivery)
 
     if claim is None:
         return False

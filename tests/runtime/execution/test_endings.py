@@ -5,11 +5,12 @@ from __future__ import annotations
 import threading
 from contextlib import contextmanager
 from contextvars import Context, ContextVar
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
 from asgiref.sync import async_to_sync
-from django.db import DataError, connection, transaction
+from django.db import DataError, OperationalError, connection, transaction
 from psycopg.errors import DiskFull
 
 from django_pgbus import signals, task, workflows
@@ -20,6 +21,8 @@ from django_pgbus.runtime.execution.executor import Executor, JobRun
 from django_pgbus.runtime.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.storage.jobs import operations, recover
 from django_pgbus.storage.jobs.outcomes import HeldMessage
+from django_pgbus.storage.queues import lease_sql
+from django_pgbus.storage.queues.leases import mark_lost
 from django_pgbus.storage.queues.message import current_job
 from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import Middleware
@@ -152,6 +155,21 @@ def test_a_run_reports_what_is_stored_without_waiting_for_a_heartbeat(
     run_and_store(delivery)
     assert (state(delivery.id), reports) == (stored, in_tenant(expected))
     assert timed == [delivery.id]
+
+
+@pytest.mark.parametrize(("mark", "expected"), [(mark_lost, ["interrupted", "task_superseded"]), (None, DEAD)])
+def test_a_run_that_cannot_read_its_row_relies_on_the_heartbeat(mark, expected, monkeypatch):
+    def cancel_the_query(**params):
+        if mark:
+            operations.requeue_running([delivery.id])
+            mark(delivery)
+        raise OperationalError("canceling statement due to user request")
+
+    plain.enqueue(True)
+    delivery = claim_one()
+    monkeypatch.setattr(lease_sql, "OWN_CLAIM", SimpleNamespace(row=cancel_the_query))
+    run_and_store(delivery)
+    assert reports == in_tenant(expected)
 
 
 @pytest.fixture
