@@ -254,6 +254,17 @@ class Checker:
         ]
         return max((getattr(code, field) or math.inf for code in codes if code), default=math.inf)
 
+    def _share_cap(self, subject: Subject, in_share: list[Run], until: float) -> float:
+        """Return the highest cap of a process that may have given these runs their slots, which they keep."""
+        earlier = [run.began for run in self.runs[subject.name] if run.began < in_share[0].began]
+        slots = (subject.old or subject.new).limit
+        # A slot is given at the enqueue, or when one of the last runs ends.
+        since = earlier[-slots] if slots and len(earlier) >= slots else -math.inf
+        enqueues = [] if subject.kind == "handler" else [self.sent[run.subject, run.number] for run in in_share]
+        codes = (subject.code(sent.release) for sent in enqueues if sent.ended > since)
+        caps = [code.each or math.inf for code in codes if code]
+        return max([self._allowed(subject, "each", since, until), *caps])
+
     def over_the_limit(self) -> list[str]:
         """A limit or a share's cap holds if all running workers of the queue declare one. The highest counts."""
         found = []
@@ -264,7 +275,7 @@ class Checker:
                 if len(active) > (allowed := self._allowed(subject, "limit", active[0].began, run.began)):
                     found.append(f"{self._at(run)} made {len(active)} at once, under a limit of {allowed}")
                 in_share = [other for other in active if other.share == run.share]
-                if len(in_share) > (allowed := self._allowed(subject, "each", in_share[0].began, run.began)):
+                if len(in_share) > (allowed := self._share_cap(subject, in_share, run.began)):
                     found.append(f"{self._at(run)} made {len(in_share)} at once in its share, under a cap of {allowed}")
         return found
 
