@@ -257,7 +257,8 @@ def test_an_event_for_a_missing_handler_becomes_a_dead_letter_with_a_reason(name
     assert {error["exception"] for error in errors} == {"builtins.ImportError"}
     assert path in errors[-1]["traceback"]
     assert said in errors[-1]["traceback"]
-    assert count("pgbus_processed_events") == 0, "its claim is free for whoever gets that name again"
+    claimed = execute("SELECT event_id FROM pgbus_processed_events")
+    assert claimed == [(others,)], "its claim is free for whoever gets that name again"
     assert w.stop() == 0
 
 
