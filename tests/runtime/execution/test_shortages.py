@@ -113,6 +113,8 @@ class TestConnectionLimit:
             assert_first_attempt_succeeds(id)
         assert len(calls) == 1
 
+    # The timeout can interrupt the constructor of pure-Python psycopg's PGconn, whose destructor then fails.
+    @pytest.mark.filterwarnings("ignore:.*PGconn.__del__:pytest.PytestUnraisableExceptionWarning")
     @pytest.mark.parametrize("function", [plain, awaited, in_transaction, hurried])
     def test_a_run_that_cannot_wait_any_longer_is_excused(self, function, monkeypatch):
         monkeypatch.setattr(shortages, "WAIT_SECONDS", 60.0 if function is hurried else 0.0)
