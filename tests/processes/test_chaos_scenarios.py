@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.alone, pytest.mark.timeout(600)]
 
 PROGRAM = Path(__file__).parents[2] / "tools/chaos/run.py"
 
