@@ -12,6 +12,7 @@ from datetime import UTC, date, datetime
 from uuid import UUID
 
 import pytest
+import sentry_sdk
 from django.db import transaction
 from django.views.decorators.debug import sensitive_variables
 
@@ -37,6 +38,7 @@ from django_pgbus.tasks.registry import task_modules, task_rules
 from django_pgbus.tasks.task import internal_task
 from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.schedules.rows import no_schedules_in_code
+from tests.support.transports import MEMORY_TRANSPORT
 
 RULES = {
     "unique": ensures_uniqueness,
@@ -377,6 +379,139 @@ def test_skipping_a_parameter_that_a_wrapper_may_supply_is_refused(rule, key, pa
         func = decorator(func)
     with pytest.raises(InvalidTask, match=r"skips \(client\).*functions\.made.*name them.*__signature__"):
         RULES[rule](key=function(key))(task(func))
+
+
+# --- a decorator that repeats the signature of the function that it wraps --------------------------
+
+
+def traced(decorators, parameters):
+    func = function(parameters)
+    for decorator in decorators:
+        func = decorator(func)
+    return sentry_sdk.trace(func)
+
+
+def with_client_keyword(func):
+    return functools.wraps(func)(lambda *args, **kwargs: func(*args, client="client", **kwargs))
+
+
+class WithClientProxy:
+    """Poses as the function that it wraps, as wrapt's wrappers do."""
+
+    def __init__(self, func):
+        self.__wrapped__ = func
+
+    @property
+    def __class__(self):
+        return self.__wrapped__.__class__
+
+    def __getattr__(self, name):
+        return getattr(self.__wrapped__, name)
+
+    def __call__(self, *args, **kwargs):
+        return self.__wrapped__("client", *args, **kwargs)
+
+
+def declared_logged(func):
+    wrapper = logged(func)
+    wrapper.__signature__ = inspect.signature(func).replace()
+    return wrapper
+
+
+@pytest.mark.parametrize(
+    ("decorators", "parameters", "key", "args"),
+    [
+        ([with_client], CHARGE, "order", [7, "USD"]),
+        ([with_client], CHARGE, "*, order, **kwargs", [7, "USD"]),
+        ([with_client], CHARGE, "currency", [7, "USD"]),
+        ([with_client], "client, order=None", "order", [7]),
+        ([with_client], "client, order, currency", "order", [7, "USD"]),
+        ([with_client], "client, order, *more", "order", [7, 8, 9]),
+        ([with_client, transaction.atomic], CHARGE, "order", [7, "USD"]),
+        ([with_client, logged], CHARGE, "order", [7, "USD"]),
+        ([with_client_by_name], CHARGE, "order", [7, "USD"]),
+        ([WithClientProxy], CHARGE, "order", [7, "USD"]),
+        ([with_declared_client], "client, shop, order", "order, *args", ["shop", 7]),
+        ([in_shop], "order", "order", ["shop", 7]),
+    ],
+)
+def test_under_trace_a_call_whose_arguments_may_shift_is_refused(decorators, parameters, key, args):
+    with pytest.raises(InvalidKey, match=r"by keyword.*__signature__"):
+        key_of(function(key, "'key'"), traced(decorators, parameters), *args)
+
+
+@pytest.mark.parametrize(
+    ("decorator", "parameters"),
+    [(with_client, "client, order, currency"), (with_client, "client, shop, order"), (with_client_by_name, CHARGE)],
+)
+def test_under_trace_reading_a_shifted_argument_from_kwargs_is_refused(decorator, parameters):
+    with pytest.raises(InvalidKey, match="by keyword"):
+        key_of(lambda **kwargs: f"{kwargs.get('order')}", traced([decorator], parameters), 7, "USD")
+
+
+@pytest.mark.parametrize("above", [transaction.atomic, declared_logged])
+def test_a_decorator_above_trace_does_not_hide_the_shift(above):
+    with pytest.raises(InvalidKey, match="by keyword"):
+        key_of(lambda order: f"{order}", above(traced([with_client], CHARGE)), 7, "USD")
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_under_trace_every_rule_refuses_a_shifted_call_and_takes_keywords(rule):
+    declared = RULES[rule](key=lambda order: f"{order}")(task(traced([with_client], CHARGE)))
+    with pytest.raises(InvalidKey, match="by keyword"):
+        getattr(declared, rule).key_of(declared, [7, "USD"], {})
+    assert getattr(declared, rule).key_of(declared, [], {"order": 7, "currency": "USD"}) == "7"
+
+
+@task
+@sentry_sdk.trace
+@with_client
+def refund(client, order, currency="EUR"): ...
+
+
+@pytest.mark.django_db
+def test_under_trace_a_share_and_a_remote_key_refuse_a_shifted_call(settings):
+    settings.PGBUS = {
+        "ORIGIN": "shop",
+        "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
+        "REMOTES": {"warehouse": {"DATABASES": ["east"]}},
+    }
+    shared = limits_concurrency(to=2, key="gateway", share_by=lambda order: f"{order}")(task(refund.func))
+    with pytest.raises(InvalidKey, match=r"share_by.*by keyword"):
+        shared.enqueue(7, "USD")
+    with pytest.raises(InvalidKey, match="by keyword"):
+        remote(refund, to="warehouse", key=lambda order: order).enqueue(7, "USD")
+
+
+@pytest.mark.parametrize(
+    ("decorators", "parameters", "key", "args", "kwargs"),
+    [
+        ([], CHARGE, lambda order: f"{order}", ["client", 7], {}),
+        ([transaction.atomic], CHARGE, lambda order: f"{order}", ["client", 7], {}),
+        ([logged], "shop, order", lambda order: f"{order}", ["shop", 7], {}),
+        ([logged], "shop, order, *, full=False", lambda order: f"{order}", ["shop", 7], {}),
+        ([logged], "order, full=False", lambda order: f"{order}", [7], {}),
+        ([logged], CHARGE, lambda order: f"{order}", ["client", 7, "USD"], {}),
+        ([logged], CHARGE, lambda order: f"{order}", ["client", 7], {"currency": "USD"}),
+        ([logged], CHARGE, lambda order: f"{order}", ["client"], {"order": 7}),
+        ([logged], CHARGE, lambda client, order: f"{order}", ["client", 7], {}),
+        ([logged], CHARGE, lambda **kwargs: f"{kwargs.get('order')}", ["client", 7], {}),
+        ([logged], "shop, full=False, order=None", lambda order: f"{order}", ["shop"], {"order": 7}),
+        ([with_client], CHARGE, lambda first, second: f"{first}", [7, "USD"], {}),
+        ([with_client], "client, order", lambda *args, **kwargs: f"{args[0]}", [7], {}),
+        ([with_client], "client, shop, order", lambda **kwargs: f"{kwargs['order']}", ["shop"], {"order": 7}),
+        ([with_client_keyword], "shop, order, client", lambda **kwargs: f"{sum(kwargs.values())}", [3, 4], {}),
+        ([with_client_keyword], "order, client", lambda order, **kwargs: f"{order}", [7], {}),
+        ([with_client_keyword], "shop, order, *, client", lambda **kwargs: f"{kwargs['order']}", ["shop", 7], {}),
+        ([with_declared_client], CHARGE, lambda order, *args: f"{order}", [7, "USD"], {}),
+    ],
+)
+def test_under_trace_other_calls_keep_their_keys(decorators, parameters, key, args, kwargs):
+    assert key_of(key, traced(decorators, parameters), *args, **kwargs) == "7"
+
+
+def test_a_declared_signature_above_trace_is_trusted():
+    assert key_of(lambda order: f"{order}", with_declared_client(traced([logged], CHARGE)), 7, "USD") == "7"
 
 
 # --- the suggested key ----------------------------------------------------------------------------
