@@ -13,7 +13,8 @@ INTRO = """# System checks
 `manage.py check` and `pgbus_doctor` run these checks. Each prints what it has found, and usually a hint on how to fix it.
 The letter in an id gives the level: E for an error, W for a warning and I for information.
 
-`pgbus.E013` and `pgbus.W010` query the database, so they need `manage.py check --database default`. Only
+`pgbus.E013` and `pgbus.W010` query the database, so they need `manage.py check --database default`.
+So does `pgbus.W044` to see an isolation level that the server or libpq's `options` sets. Only
 `manage.py pgbus celery-check` reports those marked *celery-check*. To silence a check, add its id to Django's
 `SILENCED_SYSTEM_CHECKS`."""
 
