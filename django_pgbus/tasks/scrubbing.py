@@ -12,7 +12,7 @@ import html
 import json
 import re
 import string
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import date, time, timedelta
 from functools import partial
 from typing import Any, Final
@@ -152,6 +152,29 @@ class Scrubber:
             return MASK if self._contains(decoded) else match[0]
 
         return _BASE64.sub(mask, text)
+
+
+class RareSecretScrubber(Scrubber):
+    """
+    A Scrubber for a few long secrets that hardly any text has. It rules most texts out with plain searches.
+
+    Those do not find a secret that the text has only in hexadecimal, or that is encoded in several ways at once.
+    """
+
+    def __init__(self, secrets: Collection[str]) -> None:
+        super().__init__(secrets)
+        # Base64 encodes groups of three bytes, and a secret may begin anywhere in a group.
+        starts = [secret.encode(errors="replace")[offset : offset + 12] for secret in secrets for offset in range(3)]
+        self._traces = {*self._form_and_offset_by_piece, *(base64.b64encode(start).decode() for start in starts)}
+
+    def __call__(self, text: str) -> str:
+        """Return the text with every secret masked."""
+        if not self._traces:
+            return text
+        decodings = {text}
+        for _ in range(_MAX_URL_DECODINGS):
+            decodings |= {decode(encoded) for encoded in decodings for decode in (unquote, unquote_plus)}
+        return self._mask(text) if any(trace in decoded for decoded in decodings for trace in self._traces) else text
 
 
 def masked_excerpt(text: str, scrub: Callable[[str], str]) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import logging
 
+from django.conf import settings
+
 from django_pgbus import task, workflows
 
 KEY = "plum-orchard-71"
@@ -33,3 +35,24 @@ def geocodes(page_token=None):
 @task(max_attempts=1)
 def geocodes_in_a_step():
     workflows.step("find", call_service)
+
+
+def call_bot():
+    url = f"https://chat.test/bot{settings.CHAT_BOT_TOKEN}/send?town=Ulm"
+    logging.getLogger(__name__).warning("Trying %s", url)
+    raise ConnectionError(f"503 for {url}")
+
+
+@task(max_attempts=1)
+def chats():
+    call_bot()
+
+
+@task(max_attempts=1)
+async def chats_in_a_coroutine():
+    call_bot()
+
+
+@task(max_attempts=1)
+def chats_in_a_step():
+    workflows.step("send", call_bot)

@@ -20,7 +20,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus.storage.postgres.values import storable
 from django_pgbus.tasks.masking import Masked, sensitive_items
-from django_pgbus.tasks.quoted_credentials import MIN_KEY_LENGTH, quoted_in, without_quoted
+from django_pgbus.tasks.quoted_credentials import MIN_KEY_LENGTH, quoted_in, without_quoted, without_secret_settings
 from django_pgbus.tasks.scrubbing import Scrubber, masked_excerpt
 
 T = TypeVar("T")
@@ -193,12 +193,13 @@ def credential_scrubber(error: BaseException, readable: Collection[str] = ()) ->
     quoted = [value for part in _searched_parts(error) for value in quoted_in(part, readable)]
     long_values = [value for value in quoted if len(value) >= MIN_KEY_LENGTH and " " not in value]
     scrub = Scrubber([*long_values, *_carried_credentials(error, readable)])
-    return partial(_scrub_both, scrub, partial(without_quoted, readable=readable))
+    # The settings come first, because a quoted value may be only the start of one, as far as an "&".
+    return lambda text: without_quoted(scrub(without_secret_settings(text)), readable)
 
 
 def _quotes_credentials(error: BaseException, readable: Collection[str]) -> bool:
-    scrub_carried = Scrubber(_carried_credentials(error, readable))
-    return any(quoted_in(part, readable) or scrub_carried(part) != part for part in _searched_parts(error))
+    scrub_known = partial(_scrub_both, without_secret_settings, Scrubber(_carried_credentials(error, readable)))
+    return any(quoted_in(part, readable) or scrub_known(part) != part for part in _searched_parts(error))
 
 
 def _carried_credentials(error: BaseException, readable: Collection[str]) -> list[str]:
@@ -210,7 +211,8 @@ def _carried_credentials(error: BaseException, readable: Collection[str]) -> lis
             attributes = sensitive_items(list(map(_small_attributes, (linked, *wrapped))), readable=readable)
             # Only strings count, since a ValidationError has its messages in a list under a name such as "password".
             found += [value for _, value in attributes if type(value) is str]
-    return found
+    # A short word is no secret, such as the "true" of the header Access-Control-Allow-Credentials.
+    return [value for value in found if len(value) >= MIN_KEY_LENGTH or not value.isalpha()]
 
 
 def _small_attributes(error: BaseException) -> dict[str, Any]:

@@ -46,7 +46,7 @@ def _without_job_secrets(error: BaseException, delivery: Delivery | None) -> Bas
         scrub = partial(runnable.scrubbed, invocation=invocation)
         return describe(error, scrub=scrub, readable=runnable.policy.readable).exc_info
     except BaseException:
-        return _without_messages(error)  # The task or its arguments cannot be loaded, so any text may be a secret.
+        return without_messages(error)  # The task or its arguments cannot be loaded, so any text may be a secret.
 
 
 def masked_receiver_error(error: BaseException, signal_arguments: dict[str, Any]) -> BaseException:
@@ -61,13 +61,13 @@ def masked_receiver_error(error: BaseException, signal_arguments: dict[str, Any]
     result: Any = signal_arguments.get("task_result")
     task = getattr(result, "task", None)
     if isinstance(signal_arguments.get("exc_info"), Masked):
-        return _without_messages(error)
+        return without_messages(error)
     if task is not None and (sensitive_of(task) or secrets_of(task, result.args, result.kwargs)):
-        return _without_messages(error)
+        return without_messages(error)
     return without_credentials(error)
 
 
-def _without_messages(error: BaseException) -> BaseException:
+def without_messages(error: BaseException) -> BaseException:
     """Return a copy of `error` that is safe to log although the secrets are unknown."""
     try:
         return rewritten_copy(error, lambda _message: MASK)

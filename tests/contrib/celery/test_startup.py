@@ -274,3 +274,34 @@ def test_celerys_lines_show_no_credential(site):
     assert re.search(r"raised unexpected: .*<refused>", log)
     assert "swordfish" not in log
     assert "PLUM-orchard-71" not in log
+
+
+CHORD_TASKS = """
+from celery import chord
+
+@shared_task
+def log_in(password):
+    raise ValueError(f"<refused> {password}")
+
+@shared_task
+def rest(*results): ...
+
+def send():
+    chord([log_in.s("sword" + "fish"), rest.s()])(rest.s(), countdown=0)
+"""
+RESULT_BACKENDS = {
+    "counter": 'INSTALLED_APPS += ["django_celery_results"]; CELERY_RESULT_BACKEND = "django-db"',
+    "polling": 'import os; os.makedirs("results", exist_ok=True); CELERY_RESULT_BACKEND = "file://results"',
+}
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("backend", RESULT_BACKENDS)
+def test_a_failed_chord_shows_no_password_of_a_member_that_ended_earlier(site, backend):
+    site.configure(SETTINGS + RESULT_BACKENDS[backend])
+    site.write("app/tasks.py", TASKS + CHORD_TASKS)
+    site.manage("shell", "-c", "from app.tasks import send; send()")
+    log = site.manage("runworker", "--burst", "-c1", code=1)
+    assert re.search(r"Chord '[-\w]+' raised: .*ValueError", log), log
+    assert re.search(r"raised unexpected: .*<refused>", log)
+    assert "swordfish" not in log

@@ -33,6 +33,9 @@ QUOTES = [
     "https://$@git.test",
     "host=db password=$ user=ann",
     "Login(user='ann', password='$')",
+    "Cannot parse password = '$' in line 3",
+    """LINE 1: UPDATE "shop_user" SET "password" = '$' WHERE id = 1""",
+    """config['token'] = "$" is refused""",
     "Key (token)=($) already exists.",
     "{'user': 'ann', 'clientSecret': '$'}",
     '{"Authorization":"$"}',
@@ -50,6 +53,8 @@ ORDINARY = [
     "password=None, requires_auth=True, max_tokens=12345678, cache_key='user-12345'",
     "user-auth: connection refused",
     "{'x-ratelimit-limit-tokens': '150000', 'tokens': 1500} tokens=1500",
+    """JOIN b ON ("a"."token" = "b"."token") WHERE password = %s AND a.secret = b.secret""",
+    "assert token == 'expired'",
     "PWD=/srv/shop/current",
     "The option --token requires a value",
     "Unknown fields: ('password', 'password2')",
@@ -101,7 +106,17 @@ def test_an_attribute_of_a_wrapped_error_is_masked():
 
 
 @pytest.mark.parametrize(
-    "unit", ["a", "\\", " ", "token:", "token=", "token='", "token',", "://a:", "%3F", "a=b; ", "-", "--a ", "Bearer "]
+    ("carried", "is_masked"), [("true", False), ("include", False), ("hunter2", True), ("swordfish", True)]
+)
+def test_a_short_word_that_an_error_carries_is_no_secret(carried, is_masked):
+    error = ValueError(f"The answer was {carried}.")
+    error.headers = {"Access-Control-Allow-Credentials": carried}
+    assert str(describe(caught(error)).exc_info) == f"The answer was {MASK if is_masked else carried}."
+
+
+@pytest.mark.parametrize(
+    "unit",
+    ["a", "\\", " ", "token:", "token=", "token='", "token',", "://a:", "%3F", "a=b; ", "-", "--a ", "Bearer ", "a = "],
 )
 def test_a_repetitive_text_is_not_read_again_at_each_position(unit):
     """That would take hours."""
