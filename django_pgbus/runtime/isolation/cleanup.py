@@ -47,6 +47,7 @@ class _ThreadConnections(threading.local):
 
     def __init__(self) -> None:
         self._by_alias: dict[str, Any] | None = None
+        self.has_replacement = False  # The job may put the earlier connection back, which sends no signal.
 
     @property
     def by_alias(self) -> dict[str, Any]:
@@ -58,6 +59,7 @@ class _ThreadConnections(threading.local):
 
     def refresh(self) -> None:
         """Call this whenever Django may have replaced a connection."""
+        self.has_replacement = False
         for alias in connections:
             with contextlib.suppress(Exception):  # A database backend that fails to load has no connection.
                 self.by_alias[alias] = connections[alias]
@@ -73,8 +75,10 @@ def _note_connected(*, connection: Any, **kwargs: Any) -> None:
     A connection that is not registered in `django.db.connections` is ignored.
     """
     with contextlib.suppress(Exception):  # The alias may not be in DATABASES.
-        if connections[connection.alias] is connection:
-            _thread_connections.by_alias[connection.alias] = connection
+        cached = _thread_connections.by_alias
+        if cached.get(connection.alias) is not connection and connections[connection.alias] is connection:
+            cached[connection.alias] = connection
+            _thread_connections.has_replacement = True
 
 
 connection_created.connect(_note_connected, dispatch_uid="pgbus.hygiene")
@@ -204,6 +208,8 @@ def thread_connections() -> list[Any]:
 def _clear_job_leftovers(*, idle: bool) -> None:
     if asyncio._get_running_loop() is not None and thread_state.runs_jobs:
         _forget_running_loop()
+    if _thread_connections.has_replacement:
+        _thread_connections.refresh()
 
     # Say the job has set an event loop for this thread and closed it. The next job's `get_event_loop()` would return it.
     loop = _thread_loop()

@@ -39,6 +39,7 @@ from django_pgbus.storage.postgres.session_state import (
     state_of,
 )
 from django_pgbus.utils import internals, interrupts
+from django_pgbus.utils.event_loops import in_event_loop
 
 _POPEN_ARGUMENTS_THROUGH_ENV: Final = 11
 
@@ -218,7 +219,8 @@ def _connected(*, connection: Any, **kwargs: Any) -> None:
             cancelling.abort_on_disconnect(connection.connection)
         return
 
-    if not thread_state.runs_jobs:  # A job's own thread cleans up its connections itself.
+    # A job's own thread cleans up its connections itself, but cannot reach those of an event loop that has ended.
+    if not thread_state.runs_jobs or in_event_loop():
         helper_threads.note_connected(connection, scope)
     _track_session_changes(connection)
     cancelling.abort_on_disconnect(connection.connection)

@@ -182,7 +182,6 @@ def _background_copy(template: BaseDatabaseWrapper, options: dict[str, Any]) -> 
     settings["OPTIONS"].pop("isolation_level", None)
     connection = unpooled(type(template), settings, database())
     connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
-    connection.pgbus_is_own = True
     return connection
 
 

@@ -2,7 +2,8 @@
 Keep user code on the connection of the transaction in which pgbus has called it.
 
 A new connection is in autocommit mode. The writes before a reconnect would be lost, and those after it would stay even
-if the attempt failed. So the reconnect itself is refused.
+if the attempt failed. So the reconnect itself is refused. A second connection is allowed while the transaction's own works,
+even in the alias's place, where Django puts one inside an event loop such as that of `sync_playwright()`.
 
 `connection_created` comes too late for that. By then Django has forgotten the transaction and its session, and a failed
 `connect()` sends no signal at all.
@@ -21,9 +22,12 @@ from typing import Any, Final
 from django.db import Error, OperationalError, connections
 from django.db.transaction import TransactionManagementError
 
+from django_pgbus.storage.postgres import cleanup
+
 REPLACED: Final = (
     "A transactional task, handler or step must keep its connection to the database {alias!r}, but it tried to close or "
-    "replace it. Its writes are rolled back. Do not reconnect: let the error propagate, so that the whole call is retried."
+    "replace it. Its transaction is rolled back. Do not reconnect: let the error propagate, so that the whole call is "
+    "retried. After using a second connection in its place, put the first one back."
 )
 
 
@@ -37,27 +41,29 @@ class _Pin:
     was_refused: bool = False
 
     def forbids(self, connection: Any) -> bool:
-        """Return whether opening `connection` would replace the pinned one."""
+        """Return whether opening `connection` would reopen the pinned one, or carry on after its end."""
         if os.getpid() != self.pid:  # A forked process inherits the pin, but needs a connection of its own.
             return False
         if connection is self.connection:
             return True
-        # pgbus puts a connection of its own in the alias's place for a moment, as for a send outside the transaction.
-        return connection is connections[self.connection.alias] and not getattr(connection, "pgbus_is_own", False)
+        is_closed_or_lost = self._has_given_up_session() or self.session.closed
+        return is_closed_or_lost and connection is connections[self.connection.alias]
 
     def is_violated(self) -> bool:
-        return bool(
-            self.was_refused
-            or self.connection.closed_in_transaction
-            or self.connection.connection is not self.session
-            or connections[self.connection.alias] is not self.connection
-        )
+        is_displaced = connections[self.connection.alias] is not self.connection
+        return self.was_refused or self._has_given_up_session() or is_displaced
+
+    def _has_given_up_session(self) -> bool:
+        return bool(self.connection.closed_in_transaction or self.connection.connection is not self.session)
 
     def put_back(self) -> None:
         """Undo a replacement, so that the enclosing `atomic()` finds its transaction and rolls it back."""
+        replacement = connections[self.connection.alias]
         connections[self.connection.alias] = self.connection
         if not self.connection.closed_in_transaction:  # A closed session may be back in the pool, with another user.
             self.connection.connection = self.session
+        if replacement is not self.connection:  # No later cleanup would find it.
+            cleanup.close(replacement)
 
     @property
     def message(self) -> str:
@@ -74,7 +80,7 @@ _thread: Final = _ThreadState()
 @contextlib.contextmanager
 def pinned_connection(alias: str) -> Iterator[None]:
     """
-    Refuse to reconnect in the block. Raise at its end if it has tried to, or has closed or dropped the connection.
+    Refuse to reconnect in the block. Raise at its end if it has tried to, or has closed or displaced the connection.
 
     Enter this inside `atomic()`.
     """

@@ -1,9 +1,12 @@
-"""Transactional code cannot replace its connection: the attempt fails, and none of its writes stay."""
+"""Transactional code may use a second connection. If it gives up its own, the attempt fails and is rolled back."""
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import os
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from django.contrib.auth.models import Group
@@ -111,8 +114,51 @@ def connect_in_savepoint():
         connection.connect()
 
 
-REPLACING = [connect, drop_session, drop_connection, swap_connection, connect_in_savepoint]
-CLOSING = [close_and_connect, connections.close_all, close_old_connections]
+def close_and_drop():
+    connection.close()
+    drop_connection()
+
+
+def close_and_swap():
+    connection.close()
+    swap_connection()
+
+
+def close_session_and_swap():
+    connection.connection.close()
+    swap_connection()
+
+
+def drop_session_and_swap():
+    drop_session()
+    swap_connection()
+
+
+def lose():
+    with contextlib.suppress(OperationalError):
+        execute("SELECT pg_terminate_backend(pg_backend_pid())")
+
+
+@contextlib.contextmanager
+def second_connection():
+    own = connections["default"]
+    swap_connection()
+    try:
+        yield
+    finally:
+        connection.close()
+        connections["default"] = own
+
+
+REPLACING = [connect, drop_session, drop_session_and_swap, connect_in_savepoint]
+CLOSING = [
+    close_and_connect,
+    close_and_drop,
+    close_and_swap,
+    close_session_and_swap,
+    connections.close_all,
+    close_old_connections,
+]
 
 
 @pytest.fixture(autouse=True)
@@ -179,11 +225,31 @@ def test_a_test_helper_raises_and_keeps_the_transaction_of_the_test(twin, betwee
 
 
 @committing
-def test_a_reconnect_after_a_real_loss_fails_as_an_outage():
+@pytest.mark.parametrize("replace", [drop_connection, swap_connection])
+@pytest.mark.parametrize("twin", TWINS)
+def test_a_call_that_does_not_put_its_connection_back_fails_and_its_transaction_is_rolled_back(twin, replace):
+    def write_and_replace():
+        Group.objects.create(name="debit")
+        replace()
+        Group.objects.create(name="outside")
+        replacements.append(connections["default"])
+
+    start, run = TWINS[twin]
+    replacements = []
+    plan.calls = [write_and_replace]
+    start()()
+    with pytest.raises(TransactionManagementError, match="keep its connection"):
+        run()
+    assert written() == ["outside"]
+    assert replacements[0].connection is None
+
+
+@committing
+@pytest.mark.parametrize("reconnect", [connect, drop_connection, swap_connection])
+def test_a_reconnect_after_a_real_loss_fails_as_an_outage(reconnect):
     def lose_and_connect():
-        with contextlib.suppress(OperationalError):
-            execute("SELECT pg_terminate_backend(pg_backend_pid())")
-        connection.connect()
+        lose()
+        reconnect()
 
     plan.between, plan.calls = lose_and_connect, [stubborn_transfer]
     transactional_task.enqueue()
@@ -212,14 +278,87 @@ def query_on_a_spare():
     connecting.close_idle()
 
 
+def query_in_its_place():
+    with second_connection():
+        execute("SELECT 1")
+
+
+def query_in_an_event_loop():
+    """Django gives a running loop, such as that of `sync_playwright()`, a connection of its own."""
+
+    async def query():
+        with contextlib.closing(connection):
+            execute("SELECT 1")
+
+    with mock.patch.dict(os.environ, DJANGO_ALLOW_ASYNC_UNSAFE="true"):
+        asyncio.run(query())
+
+
 def reconnect_after_commit():
     transaction.on_commit(close_and_connect)
 
 
 @committing
-@pytest.mark.parametrize("between", [query_beside, query_on_a_spare, reconnect_after_commit])
+@pytest.mark.parametrize(
+    "between", [query_beside, query_on_a_spare, query_in_its_place, query_in_an_event_loop, reconnect_after_commit]
+)
 def test_a_transactional_job_may_open_a_connection_that_does_not_replace_that_of_its_transaction(between):
     plan.between, plan.calls = between, [transfer]
     transactional_task.enqueue()
     run_enqueued()
     assert written() == ["credit", "debit"]
+
+
+@committing
+@pytest.mark.usefixtures("_each_pooling")
+@pytest.mark.parametrize("twin", TWINS)
+def test_a_write_on_a_second_connection_is_outside_the_transaction(twin):
+    def audit_and_fail():
+        Group.objects.create(name="debit")
+        with second_connection():
+            Group.objects.create(name="audit")
+        raise ValueError
+
+    trigger = TWINS[twin][0]()
+    plan.calls = [audit_and_fail]
+    with a_worker("*,@*", threads=1, streams=("*",), poll=0.05):
+        trigger()
+        until(failures)
+    assert written() == ["audit"]
+
+
+@committing
+@pytest.mark.parametrize("transactional", [True, False])
+def test_a_second_connection_does_not_hide_a_changed_session_from_the_next_call(transactional):
+    def change_session():
+        execute("SET work_mem = '77MB'")
+        query_in_its_place()
+
+    seen = []
+    plan.calls = [lambda: seen.extend(execute("SHOW work_mem")), change_session]
+    stream = a_stream()
+    a_group(work, transactional=transactional, max_attempts=1)
+    with a_worker("*,@*", threads=1, streams=("*",), poll=0.05):
+        with transaction.atomic():  # The second call follows at once.
+            stream.append({})
+            stream.append({})
+        until(lambda: seen)
+    assert seen == execute("SHOW work_mem")
+
+
+@committing
+@pytest.mark.usefixtures("_each_pooling")
+@pytest.mark.parametrize("twin", TWINS)
+def test_the_connection_of_an_event_loop_is_closed_after_the_call(twin, monkeypatch):
+    async def query():
+        execute("SELECT 1")
+        opened.append(connections["default"])
+
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "true")
+    opened = []
+    trigger = TWINS[twin][0]()
+    plan.calls = [lambda: asyncio.run(query())]
+    with a_worker("*,@*", threads=1, streams=("*",), poll=0.05):
+        trigger()
+        until(lambda: opened and opened[0].connection is None)
+    assert failures() == 0
