@@ -278,9 +278,8 @@ def test_a_child_that_dies_before_its_first_job_delays_no_job(runworker):
 
 def test_a_child_keeps_no_spare_connections_and_none_of_its_jobs_threads(runworker):
     pytest.importorskip("psycopg_pool")
-    runworker(
-        POOL, "--threads=1", database_more={"OPTIONS": {"pool": {"min_size": 10}}}, pgbus={"IDLE_CONNECTION_TIMEOUT": 1}
-    )
+    pool = {"min_size": 10, "conninfo": ""}  # A child keeps a pool that may supply the login.
+    runworker(POOL, "--threads=1", database_more={"OPTIONS": {"pool": pool}}, pgbus={"IDLE_CONNECTION_TIMEOUT": 1})
     assert result(pool_tasks.uses_connections.enqueue()) == 1
     assert runs("pooled") == 2
     until(lambda: job_sessions() == 0)

@@ -20,6 +20,8 @@ from typing import Any, Final, NamedTuple
 
 import psycopg
 from django.db import connections
+from django.db.backends.postgresql.base import DatabaseWrapper
+from django.db.backends.signals import connection_created
 from psycopg.pq import ExecStatus
 
 from django_pgbus.conf import get_settings
@@ -31,6 +33,15 @@ from django_pgbus.storage.postgres.session_state import keep_out_of_pool, settin
 # sockets, but a failover takes longer than this.
 PING_AFTER_SECONDS: Final = 0.5
 PING_TIMEOUT_SECONDS: Final = 1.0
+
+# Any other option of psycopg's pool may supply the login, or prepare or reset a session.
+_POOL_SIZES_AND_TIMES: Final = frozenset(
+    {"name", "min_size", "max_size", "max_waiting", "num_workers"}
+    | {"timeout", "max_lifetime", "max_idle", "reconnect_timeout"}
+)
+# A backend that overrides one of these may build its own pool, or prepare each session that it takes from it.
+_CHECKOUT_METHODS: Final = ("pool", "get_new_connection", "init_connection_state")
+_WAS_POOLED: Final = "PGBUS_WAS_POOLED"  # a key in an entry of DATABASES
 
 
 class _KeptSession(NamedTuple):
@@ -57,6 +68,29 @@ def keeping(seconds: float) -> Iterator[None]:
     finally:
         _idle_timeouts_of_workers.remove(seconds)
         close_all()
+
+
+def replace_pools() -> None:
+    """
+    In a child of the process pool, turn off each psycopg pool whose work the kept sessions can do.
+
+    A pool hides the server's refusals, and repeats a connect after pauses that double. A job would thus go on waiting for up
+    to a minute after a connection limit has ended.
+    """
+    if not get_settings().IDLE_CONNECTION_TIMEOUT:  # No session is kept, so each job would have to connect.
+        return
+    for alias, database in connections.settings.items():
+        options = {**database["OPTIONS"]}  # Several aliases may share the dictionary.
+        pool = options.pop("pool", None)
+        if pool and _only_holds_sessions(pool, type(connections.create_connection(alias))):
+            database.update({"OPTIONS": options, _WAS_POOLED: True})
+
+
+def _only_holds_sessions(pool: Any, backend: type[Any]) -> bool:
+    has_plain_options = pool is True or _POOL_SIZES_AND_TIMES.issuperset(pool)
+    return has_plain_options and all(
+        getattr(backend, name, None) is getattr(DatabaseWrapper, name) for name in _CHECKOUT_METHODS
+    )
 
 
 def close_all() -> None:
@@ -125,6 +159,7 @@ def should_stay_open(connection: Any, *, idle: bool) -> bool:
         and settings["CONN_MAX_AGE"] == 0
         and not connection.errors_occurred
         and not settings["OPTIONS"].get("pool")
+        and _WAS_POOLED not in settings  # The next job must get its own `connection_created`.
     )
 
 
@@ -167,6 +202,9 @@ def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(connect)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
         if _reuse(connection):
+            # With a pool, Django sends this for each job, and a receiver may prepare the session for that job's user.
+            if _WAS_POOLED in connection.settings_dict:
+                connection_created.send(sender=type(connection), connection=connection)
             return None
 
         job_scope = scope.current()
