@@ -83,7 +83,7 @@ class QueueGroupSpec:
     children: int = field(default=1, compare=False)  # as `threads`, for the jobs that need the process pool
     takes_turns: bool = False  # With `-Q`, the order of `queues` gives none of them priority.
     # Whether the group may claim jobs before a thread is free for them. It is False for a group that is written with
-    # ": 1", whose user expects the jobs in order: a prefetched job that is requeued would go to the end of its queue.
+    # ": 1", whose user expects the jobs in order: a prefetched job goes to the end of its queue at a shutdown.
     prefetches: bool = field(default=True, compare=False)
 
     def __post_init__(self) -> None:

@@ -46,6 +46,7 @@ SETTINGS: Final = {
     "worker_max_tasks_per_child": "Threads have no children. Use `runworker --max-jobs`.",
     "worker_max_memory_per_child": "Threads have no children. Use `runworker --max-memory`, with the suffix K.",
     "worker_soft_shutdown_timeout": "Use `runworker --grace`.",
+    "worker_prefetch_multiplier": "Only 1 has an effect: it turns prefetching off. Otherwise run times decide.",
     "task_protocol": "Remove the setting. Sending fails with any protocol but 2.",
     "worker_direct": "Give each worker a queue of its own with `runworker --queues`.",
     "worker_send_task_events|task_send_sent_event": "Flower gets no events. Use the admin and the metrics.",
@@ -59,7 +60,7 @@ SETTINGS: Final = {
 }
 BREAKING_SETTINGS: Final = frozenset({"task_protocol", "worker_direct"})
 HARMLESS_SETTINGS: Final = frozenset(
-    {"worker_send_task_events", "task_send_sent_event", "worker_enable_remote_control"}
+    {"worker_send_task_events", "task_send_sent_event", "worker_enable_remote_control", "worker_prefetch_multiplier"}
 )
 REDIS_ORDER_OPTIONS: Final = frozenset({"priority_steps", "queue_order_strategy"})
 PREFIX_OPTIONS: Final = frozenset({"global_keyprefix", "queue_name_prefix"})
@@ -278,6 +279,8 @@ def _settings(project: Project) -> Iterator[Finding]:
     # These settings configure the pool's children, so only a pool of threads ignores them.
     if pool != THREAD:
         honoured_names.update(planning.POOL_SETTINGS)
+    if not planning.prefetches(conf):
+        honoured_names.add("worker_prefetch_multiplier")
     for name in sorted((set_names | set(DEFAULTS)) - honoured_names):
         hint = next((hint for pattern, hint in SETTINGS.items() if re.fullmatch(pattern, name)), None)
         if hint == SETTINGS[OTHER_SETTINGS] and name not in DEFAULTS:

@@ -31,6 +31,11 @@ def chosen_pool(option: str | None) -> str:
     return KINDS.get(option or pool_name(celery_app().conf), PROCESS)
 
 
+def prefetches(conf: Any) -> bool:
+    """Return whether Celery's settings let a worker prefetch its tasks. An environment variable gives a string."""
+    return str(conf.worker_prefetch_multiplier).strip() != "1" and not conf.get("worker_disable_prefetch")
+
+
 def pool_defaults(option: str | None) -> PoolDefaults | None:
     """Return the defaults that Celery's settings give the pools, or None if none apply. `option` is that of `--pool`."""
     if not get_settings().CELERY_APP:

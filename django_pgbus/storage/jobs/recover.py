@@ -56,6 +56,7 @@ class RequeueRequest(NamedTuple):
     suspect: bool = False  # whether the job may have caused a crash, and so must be rerun in isolation
     never_ran: bool = False  # whether the run certainly never began
     undo_start_mark: bool = False  # whether to undo the start that the claim has recorded; only if `never_ran`
+    keeps_position: bool = False  # whether the job stays where it is in its queue; not with `suspect`
 
 
 def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
@@ -80,6 +81,7 @@ def requeue(
     even_running: bool = False,
     never_ran: Container[int] = (),
     undo_start_marks: Container[int] = (),
+    keep_positions: Container[int] = (),
 ) -> list[int]:
     """
     Requeue claimed jobs without counting an attempt, and return the ids of those that were still leased.
@@ -90,6 +92,7 @@ def requeue(
         expire, so that a second run does not start before the first has been told to stop.
     never_ran: the ids of jobs whose run certainly never began.
     undo_start_marks: like `never_ran`, but also undo these jobs' start marks (see `storage/queues/start_marks.py`).
+    keep_positions: the ids of jobs that stay where they are in their queues. The others go to the end.
 
     A cancelled job is archived instead. It gets no start time if it never ran.
 
@@ -97,7 +100,7 @@ def requeue(
     """
     requests = []
     for identity in identities:
-        request = RequeueRequest(*identity)
+        request = RequeueRequest(*identity)._replace(keeps_position=identity[0] in keep_positions)
         if request.id in undo_start_marks:
             request = request._replace(never_ran=True, undo_start_mark=True)
         elif request.id in never_ran:
@@ -106,16 +109,20 @@ def requeue(
     return requeue_runs(requests, keeps_event_claims=even_running)
 
 
-def requeue_held(deliveries: Sequence[Delivery]) -> list[int]:
+def requeue_held(deliveries: Sequence[Delivery], keep_positions: Container[int] = ()) -> list[int]:
     """Requeue jobs that this process has claimed, without counting an attempt. Return the ids that were requeued."""
     never_ran = {job.id for job in deliveries if not job.started}
     with_unused_start_mark = {job.id for job in deliveries if not job.started and start_marks.is_marked(job)}
 
     identities = [identity_of(job) for job in deliveries]
-    return requeue(identities, never_ran=never_ran, undo_start_marks=with_unused_start_mark)
+    return requeue(
+        identities, never_ran=never_ran, undo_start_marks=with_unused_start_mark, keep_positions=keep_positions
+    )
 
 
-def requeue_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
+def requeue_uncontested(
+    deliveries: Sequence[Delivery], keep_positions: Container[int] = ()
+) -> tuple[list[int], list[Delivery]]:
     """
     Requeue claimed jobs without counting an attempt, skipping those that another transaction has locked.
 
@@ -129,7 +136,7 @@ def requeue_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list
         # A locked job is skipped at once. The timeout is for the other rows that a requeue locks, such as a slot.
         set_lock_timeout(lock_timeout)
         locked_elsewhere = _find_locked_elsewhere(subset)
-        requeued_ids = requeue_held([job for job in subset if job not in locked_elsewhere])
+        requeued_ids = requeue_held([job for job in subset if job not in locked_elsewhere], keep_positions)
         return requeued_ids, list(locked_elsewhere)
 
     requeued: list[int] = []
@@ -353,6 +360,7 @@ def requeue_runs(runs: Sequence[RequeueRequest], *, keeps_event_claims: bool = F
             **_identity_arrays(runs),
             counted=[run.counted for run in runs],
             suspects=[run.suspect for run in runs],
+            keep_positions=[run.keeps_position for run in runs],
             lost=queue.WORKER_LOST_MESSAGE,
         )
         row_by_id = {row.id: row for row in requeued_rows}

@@ -376,7 +376,7 @@ def _above_floor_rows(*, for_pool: bool) -> str:
 
 
 # The jobs that were still leased when the base moved past them. No scan reaches them, so the worker passes their ids in
-# every poll, to see whether their leases have expired.
+# every poll, to see whether they are ready again or their leases have expired.
 _BELOW_BASE_ROWS = f"""\
     SELECT 'below_base', queue, priority, suspect, id, position,
            {_job_state("job")}

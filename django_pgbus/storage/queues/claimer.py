@@ -10,9 +10,11 @@ two queue positions for each level (the jobs that share a queue, a priority and 
 - Claims start above the floor. It is only a hint, since a slow transaction can commit a lower position later. Such a
   job is found through the producer's NOTIFY, which carries its lowest position, or by the next rescan. That is a poll,
   about once a second, which also reads the positions between base and floor.
-- No job can appear at or below the base. To advance it, a rescan saves the floors with a transaction id that is taken
+- No new job can appear at or below the base. To advance it, a rescan saves the floors with a transaction id that is taken
   afterwards. Once all older transactions have ended, the base can move up to those floors. The snapshot's xmax is not
   enough, because a running producer's id can be >= xmax.
+- A leased job may be requeued at its old position. If the base has passed it, the lookup by id finds it ready, and lowers
+  the base again.
 
 The proof is in docs/architecture/floor.md.
 """
@@ -205,7 +207,7 @@ class Claimer:
         # The newest of them, kept even after it has left that list, so that unchanged floors are not saved again.
         self._last_saved_floors: dict[Level, int] = {}
 
-        # Each poll looks these jobs up by id, to see whether their leases have expired.
+        # Each poll looks these jobs up by id, to see whether they are ready again or their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
 
         self._last_issued_position = 0  # the database's highest queue position as of the previous rescan
@@ -457,12 +459,16 @@ class Claimer:
         rescanned_up_to: how far the poll has searched each level for missed jobs. That is the floor, or the recently
             claimed position to which the floor is about to rise. It is empty unless the poll was a rescan.
         """
-        # Keep looking up the jobs that are still leased. One that has ended has no row, and one that is ready again was
-        # requeued at a new position, where claims find it.
+        # Keep looking up the jobs that are still leased. One that has ended has no row.
         self._leased_below_base = {job.id: job.level for job in rows.below_base if job.state != READY}
 
         if rescanned_up_to:
             self._move_scan_starts(rows, rescanned_up_to, ready_levels)
+
+        # A requeued job may have kept its position. Lower the scans only now, or the rescan would raise them past it again.
+        for requeued in rows.below_base:
+            if requeued.state == READY:
+                self.lower(requeued.level, requeued.position)
 
         xid = rows.snapshot.xid
         if xid is not None:
@@ -523,7 +529,7 @@ def _summarize_poll(rows: PollRows) -> PollResult:
     below_floor = [job for jobs in rows.below_floor.values() for job in jobs]
     all_jobs = rows.above_floor + rows.below_base + below_floor
 
-    ready_levels = {job.level for job in below_floor if job.state == READY}
+    ready_levels = {job.level for job in rows.below_base + below_floor if job.state == READY}
     # Above the floor, a job with a valid lease counts too. The poll returns such a job only if the scan hit its row limit
     # at that job, so ready jobs may follow it.
     ready_levels |= {job.level for job in rows.above_floor if job.state != LEASE_EXPIRED}

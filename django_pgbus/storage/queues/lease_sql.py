@@ -236,14 +236,15 @@ MARK_REPORTED = Statement(
     locks=("messages",),
 )
 
-# Requeues jobs whose claim ended without an outcome. Either the worker gave the job back, or its process died. A job goes to
-# the end of its queue, and its delivery number rises, so that the old run cannot store an outcome.
+# Requeues jobs whose claim ended without an outcome. Either the worker gave the job back, or its process died. A job's
+# delivery number rises, so that the old run cannot store an outcome.
 #
 # Beside the claims, the arrays give for each job:
 #
 # - `counted`: whether the run counts as an attempt, and gets a WorkerLost error. If not, the attempt that the claim has
 #   added is subtracted again.
 # - `suspects`: whether to mark the job as a suspect, to be rerun in isolation. A job that is one stays one.
+# - `keep_positions`: whether the job stays where it is in its queue. Otherwise it goes to the end.
 #
 # `claimed_at` may be NULL if the caller has read and locked the row in this transaction. A cancelled job is left alone,
 # and the caller archives it with DISCARD_CLAIMED.
@@ -252,11 +253,11 @@ MARK_REPORTED = Statement(
 REQUEUE = Statement(
     sql=f"""
     WITH mine AS (
-        SELECT message.id, held.counted, held.suspect
+        SELECT message.id, held.counted, held.suspect, held.keeps_position
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(counted)s::boolean[],
-                    %(suspects)s::boolean[])
-             AS held (id, delivery, claimed_at, counted, suspect) ON message.id = ANY (ARRAY[held.id])
+                    %(suspects)s::boolean[], %(keep_positions)s::boolean[])
+             AS held (id, delivery, claimed_at, counted, suspect, keeps_position) ON message.id = ANY (ARRAY[held.id])
         WHERE message.delivery = held.delivery
           AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
@@ -272,7 +273,7 @@ REQUEUE = Statement(
         suspect = message.suspect OR mine.suspect,
         started = false,
         ready_at = statement_timestamp(),
-        position = nextval('pgbus_position')
+        position = CASE WHEN mine.keeps_position THEN message.position ELSE nextval('pgbus_position') END
     FROM mine
     WHERE message.id = ANY (ARRAY[mine.id])
     RETURNING message.id, message.queue, message.priority, message.suspect, message.position,

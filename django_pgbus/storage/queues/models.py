@@ -134,7 +134,8 @@ class Work(models.Model):
 class Message(Work):
     """A job that is ready to run, or leased to a worker."""
 
-    # Gives the claim order within the job's level. A job gets a new position, at the back, whenever it becomes ready.
+    # Gives the claim order within the job's level. A job that becomes ready gets a new position, at the back, unless it
+    # returns from a worker's buffer.
     position = models.BigIntegerField(_("position"), db_default=NextPosition())
     # The job was running when its worker process crashed or stopped responding, so it is rerun in isolation.
     suspect = models.BooleanField(_("suspect"), db_default=False)

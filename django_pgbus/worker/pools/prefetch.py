@@ -3,7 +3,7 @@ How many jobs a queue group claims before it has threads for them.
 
 To save statements, a group prefetches: it claims more jobs than it has free threads, as many as its average run time allows.
 They wait in the thread pool's buffer. If slow jobs keep them from starting, the buffer is stale, and they are requeued for
-other workers.
+other workers, at their old positions.
 """
 
 import time
@@ -40,6 +40,9 @@ class Prefetch:
         self.expects_rate_limited_job = False  # `RatePacer` sets this.
         self._average_run_seconds = 0.0
         self._has_measured_a_run = False
+        # A group that `--queues` gives a count of 1 promises to start its jobs in order. It does not prefetch, because a
+        # shutdown moves the buffered jobs to the end of their queue.
+        self._is_on = spec.prefetches
 
         self._taken_at_last_check = 0
         self._empty_or_moving_at = self._refilled_at = time.monotonic()
@@ -47,9 +50,7 @@ class Prefetch:
 
     def buffer_size(self) -> int:
         """Return how many claimed jobs may wait for a thread: `BUFFER_SECONDS` of work for each, or 0 not to prefetch."""
-        # A group that `--queues` gives a count of 1 promises to start its jobs in order. It does not prefetch, because a
-        # job that is requeued from the buffer goes to the end of its queue.
-        if not self._has_measured_a_run or not self._spec.prefetches:
+        if not self._has_measured_a_run or not self._is_on:
             return 0
 
         is_still_stale = self._threads.jobs_taken == self._jobs_taken_when_stale
@@ -70,6 +71,10 @@ class Prefetch:
     def jobs_are_short(self) -> bool:
         """Whether waking a thread for a job is expected to cost more than running the job."""
         return self._has_measured_a_run and self._average_run_seconds < SHORT_JOB_SECONDS
+
+    def turn_off(self) -> None:
+        """Claim only for free threads from now on. Any thread may call this."""
+        self._is_on = False
 
     def after_claim(self, claimed: Claimed) -> None:
         """Take note of a claim from the queues, even an empty one. Only `ChildPrefetch` needs this."""
@@ -145,7 +150,7 @@ class ChildPrefetch(Prefetch):
         """Return how many claimed jobs may wait for a child, or 0 if none should be prefetched now."""
         if not self._claims_find_prefetchable_jobs:
             return 0
-        # A single child keeps the order of its jobs. A job that was requeued from the buffer would lose its place.
+        # A single child keeps the order of its jobs. A buffered job would lose its place at a shutdown.
         if self._spec.threads == 1:
             return 0
         # A claim of rate-limited jobs cannot tell which of them may be prefetched, so it takes one for each free child.

@@ -230,6 +230,14 @@ def test_a_setting_without_effect_is_reported(project, values, monkeypatch):
     assert ids() == ["W022"]
 
 
+@pytest.mark.parametrize(("multiplier", "is_reported"), [(1, False), ("1", False), (4, False), (2, True), (0, True)])
+def test_only_a_prefetch_multiplier_of_one_has_an_effect(project, multiplier, is_reported):
+    app = project(CELERY_WORKER_PREFETCH_MULTIPLIER=multiplier)
+    found = [one for one in findings._settings(findings.Project(app=app)) if "prefetch" in one.message]
+    assert [(one.blocks, "Only 1" in one.hint) for one in found] == [(False, True)] * is_reported
+    assert ids() == []
+
+
 def test_a_remapped_sigterm_is_reported(project, monkeypatch):
     project()
     monkeypatch.setenv("REMAP_SIGTERM", "SIGQUIT")

@@ -56,6 +56,13 @@ def retry(run):
     return fail(run, delay=3600)
 
 
+def requeue_in_place(run):
+    return recover.requeue([(run.id, run.delivery)], keep_positions={run.id})
+
+
+REQUEUES = (requeue, requeue_in_place)
+
+
 class Clock:
     now = 0.0
 
@@ -195,20 +202,22 @@ class Machine(RuleBasedStateMachine):
             self.tasks[id].lapsed = True
 
     @precondition(lambda self: self.runs)
-    @rule(data=st.data(), end=st.sampled_from([complete, retry, snooze, dead_letter, requeue]), newest=st.booleans())
+    @rule(data=st.data(), end=st.sampled_from([complete, retry, snooze, dead_letter, *REQUEUES]), newest=st.booleans())
     def end_a_run(self, data, end, newest):
         valid_ones = [run for run in self.runs if self._is_valid(run)]
         run = data.draw(st.sampled_from(valid_ones if newest and valid_ones else self.runs))
         task, valid = self.tasks[run.id], self._is_valid(run)
         written = end(run)
-        if end is requeue:
+        if end in REQUEUES:
             assert bool(written) == (valid and not task.marked)
         else:
             assert bool(written) == valid
         if valid:
-            places = {complete: "succeeded", retry: "delayed", snooze: "delayed", dead_letter: "dead", requeue: "ready"}
+            places = {complete: "succeeded", retry: "delayed", snooze: "delayed", dead_letter: "dead"} | dict.fromkeys(
+                REQUEUES, "ready"
+            )
             task.place = "discarded" if task.marked and end is not complete else places[end]
-            task.delivery += end is requeue and not task.marked
+            task.delivery += end in REQUEUES and not task.marked
             task.lapsed = task.marked = False
         self._spread()
 
