@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final
 
+from django_pgbus.storage.releases.known import CACHE_SECONDS
 from tools.chaos.deploys.changes import APART, NEW, OLD, RATE_PERIOD, Code, Subject
 from tools.chaos.deploys.plan import FAULTS, Plan
 from tools.chaos.deploys.processes import LEASE
@@ -310,12 +311,18 @@ class Checker:
         return [self._at(run) for run in self.records.runs if self.subjects[run.subject].paused and run.began < resumed]
 
     def breaker_closed(self) -> list[str]:
-        """During the outage, an open breaker stays open while a worker that declares it runs."""
+        """
+        During the outage, an open breaker stays open while a worker that declares it runs.
+
+        Another worker trusts its view of the releases for `CACHE_SECONDS`, and so may miss one that has just started.
+        """
         steps = [step for step in self.records.steps if step.ended < self.records.step("recover").began]
         found = []
         for before, step in pairwise(steps):
             running = [
-                one.release for one in self.records.shifts if one.ready < before.ended and step.ended < one.stopping
+                one.release
+                for one in self.records.shifts
+                if one.ready + CACHE_SECONDS < before.ended and step.ended < one.stopping
             ]
             for key, opened_at in before.open_breakers.items():
                 subject = self.subjects[key.rpartition(".")[2].removesuffix("_2")]
