@@ -286,7 +286,8 @@ FIND = Statement(
 # Lists those of the named schedules that @recurring has declared. `migrate` runs this before it applies migrations.
 IN_CODE = Statement(
     sql="""
-    SELECT name, payload, last_job_id, history::text AS history, removed_at IS NOT NULL AS is_removed
+    SELECT name, payload, last_job_id, history::text AS history, removed_at IS NOT NULL AS is_removed,
+           paused_at IS NOT NULL AS is_paused
     FROM pgbus_schedules
     WHERE name = ANY (%(names)s::text[]) AND declared_by IS NOT NULL
     """

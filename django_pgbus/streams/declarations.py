@@ -15,16 +15,17 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Collection
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from django_pgbus.storage.releases import known, own
 from django_pgbus.storage.releases.kinds import Declaration, Kind, Renaming, Terms
 from django_pgbus.streams import group_sql, logs_sql
-from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
+from django_pgbus.streams.consumers import Consumer, Start, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import store_release_of_worker
 from django_pgbus.tasks.lookup import autodiscover, is_worker
+from django_pgbus.utils.timezones import aware_in_default_zone
 
 # `migrate` creates a new group, and retention keeps the stream's entries for it. If the deploy fails and no worker ever runs
 # the group, retention stops waiting for it after this time.
@@ -86,18 +87,35 @@ def _traits(name: str, declaration: Declaration) -> set[tuple[str, ...]]:
     return {(name.partition("/")[0], declaration.terms["handler"])}
 
 
-def _work(old: str, new: str) -> str:
+def work_of(old: str, new: str) -> str:
+    """Return what the stored group `old` has that the declared group `new` would repeat or lose, or "" if it is idle."""
     stream, _, group = old.partition("/")
     progress = group_sql.PROGRESS_OF_GROUP.row(stream=stream, name=group)
     if progress is None:
         return ""
-    starts_at_end = any(consumer.name == new and consumer.start == "end" for consumer in list(consumers.values()))
-    last_entry = group_sql.LAST_ENTRY.of(progress.stream_id).row() if starts_at_end and progress.has_log else None
-    if last_entry and last_entry.position > progress.claimed:
-        return "has waiting entries"
-    if last_entry and last_entry.appended_at < progress.created_at:  # The new group would start where this one did.
-        return ""
+    if progress.is_paused:
+        return "is paused"
+    if progress.has_worked:
+        return "has handled entries"
+
+    if progress.has_log:
+        start = next(consumer.start for consumer in list(consumers.values()) if consumer.name == new)
+        next_entry = group_sql.NEXT_ENTRY.of(progress.stream_id).row(after=progress.claimed)
+        if next_entry and _skips(start, next_entry.position, next_entry.appended_at):
+            return "has waiting entries"
+        last_entry = group_sql.LAST_ENTRY.of(progress.stream_id).row() if start == "end" else None
+        if last_entry and last_entry.appended_at < progress.created_at:  # The new group would start where this one did.
+            return ""
     return "has handled entries" if progress.claimed else ""
+
+
+def _skips(start: Start, position: int, appended_at: datetime) -> bool:
+    """Return whether a new group with this `start` would begin after a stored entry."""
+    if isinstance(start, datetime):
+        return aware_in_default_zone(appended_at) < start
+    if isinstance(start, int):
+        return position < start
+    return start == "end"
 
 
 def _option(old: str, new: str) -> str:
@@ -107,7 +125,7 @@ def _option(old: str, new: str) -> str:
 GROUPS: Final = Kind(
     name="group",
     declared=_declared_groups,
-    renaming=Renaming(active=_stored_groups, traits=_traits, work=_work, option=_option),
+    renaming=Renaming(active=_stored_groups, traits=_traits, work=work_of, option=_option, forgets=True),
 )
 STREAMS: Final = Kind(name="stream", declared=_declared_streams)
 STREAMS_WITHOUT_RETENTION: Final = Kind(name="stream without retention", declared=_streams_without_retention)

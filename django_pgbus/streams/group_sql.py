@@ -124,11 +124,16 @@ HANDLERS_OF_GROUPS = Statement(
     """
 )
 
-# Reads how far a group has come. `migrate` runs this before it applies migrations.
+# Reads how far a group has come. `migrate` runs this before it applies migrations, so the column `advanced_at` may be
+# missing. `has_worked` is never true of a group that is still where it started, but may be false of one that has moved.
 PROGRESS_OF_GROUP = Statement(
     sql="""
-    SELECT groups.stream_id, groups.created_at, cursors.claimed,
-           to_regclass('pgbus_stream_' || groups.stream_id) IS NOT NULL AS has_log
+    SELECT groups.stream_id, groups.created_at, cursors.claimed, groups.paused_at IS NOT NULL AS is_paused,
+           to_regclass('pgbus_stream_' || groups.stream_id) IS NOT NULL AS has_log,
+           to_jsonb(cursors) ->> 'advanced_at' IS NOT NULL
+               OR EXISTS (SELECT FROM pgbus_stream_leases WHERE group_id = groups.id)
+               OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id)
+               OR EXISTS (SELECT FROM pgbus_stream_routed WHERE group_id = groups.id) AS has_worked
     FROM pgbus_stream_groups AS groups
     JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
     JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
@@ -137,6 +142,34 @@ PROGRESS_OF_GROUP = Statement(
 )
 
 LAST_ENTRY = LogStatement(sql="SELECT position, appended_at FROM pgbus_stream_0 ORDER BY position DESC LIMIT 1")
+NEXT_ENTRY = LogStatement(
+    sql="SELECT position, appended_at FROM pgbus_stream_0 WHERE position > %(after)s::bigint ORDER BY position LIMIT 1"
+)
+
+# Locks those of a stream's groups that are named in `names`, as STREAM/GROUP, so that nobody pauses them.
+LOCK_GROUPS = Statement(
+    sql="""
+    SELECT groups.id, streams.name || '/' || groups.name AS name
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
+    WHERE groups.stream_id = %(stream)s::bigint AND streams.name || '/' || groups.name = ANY (%(names)s::text[])
+    ORDER BY groups.id
+    FOR NO KEY UPDATE OF groups
+    """,
+    locks=("stream_groups",),
+)
+
+# Deletes an idle group, which has no other rows than these two. The caller has locked both.
+FORGET_GROUP = Statement(
+    sql="""
+    WITH forgotten AS (
+        DELETE FROM pgbus_stream_groups WHERE id = %(group)s::bigint
+    )
+    DELETE FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint
+    """,
+    locks=("stream_groups", "stream_cursors"),
+    again=("stream_groups", "stream_cursors"),
+)
 
 # Lists the groups that no worker has run, and that `migrate` last declared at least `age` ago.
 AWAITED_GROUPS = Statement(
@@ -210,7 +243,7 @@ RESENDS_OLD_ENTRY = LogStatement(
     """
 )
 
-# Locks a group's cursor for a rewind, so that no worker claims entries until the transaction ends.
+# Locks a group's cursor, so that no worker claims entries until the transaction ends.
 LOCK_CURSOR = Statement(
     sql="""
     SELECT cursors.claimed, cursors.committed, cursors.rewinds

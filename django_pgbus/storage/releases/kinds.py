@@ -31,8 +31,9 @@ class Renaming:
     traits: takes a name and its declaration. Two declarations look alike if they share one of the returned values.
     differs: takes one of `active` and a new name, and returns whether they are unlike in spite of their traits.
     work: takes an old and a new name. It returns what the old one has that could be repeated or lost, as in "has handled
-        entries", or "" if it has nothing.
+        entries" or "is paused", or "" if it has nothing.
     option: takes an old and a new name, and returns the option with which the new declaration keeps the old name.
+    forgets: whether a new one deletes the idle one that it resembles. Every name that `active` lacks is then new.
     """
 
     active: Callable[[], Mapping[str, Declaration]]
@@ -40,6 +41,7 @@ class Renaming:
     differs: Callable[[Declaration, str], bool] = lambda old, new: False
     work: Callable[[str, str], str]
     option: Callable[[str, str], str]
+    forgets: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,11 +2,13 @@
 Find the handlers, consumer groups and schedules that seem to have been renamed, and would repeat work under the new name.
 
 A lookalike is a new declaration that resembles one which this code has lost. The two are never merged, because merging
-two that only look alike would lose the work of one. If the lost one has work or a live worker, the new one is held back
-until the code says which it is: the release lists it under `KIND` instead of declaring it, so nothing subscribes, creates or
-fires it. Otherwise it starts like any new declaration, with a warning.
+two that only look alike would lose the work of one. If the lost one has work, a pause or a live worker, the new one is
+held back until the code says which it is: the release lists it under `KIND` instead of declaring it, so nothing subscribes,
+creates or fires it. Otherwise it starts like any new declaration, with a warning.
 
-A name that any stored release declares is not new. A rollback or an old container therefore has no lookalikes.
+A handler or schedule that any stored release declares is not new, so a rollback or an old container has no lookalikes of
+them. A group is new whenever it is not stored, and deletes the idle one that it replaces. Otherwise a rollback would find
+the old position, and handle the entries after it again.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ class Lookalike(NamedTuple):
     option: what the new one needs to keep the old name, such as `group="mail"`.
     risk: why the new one is held back, such as "has handled entries", or "" if it runs.
     is_surely_lost: False if the old one may belong to other code, such as another service. Both then run.
+    forgets: whether the old one is deleted once the new one runs in its place.
     """
 
     kind: str
@@ -42,6 +45,7 @@ class Lookalike(NamedTuple):
     option: str
     risk: str = ""
     is_surely_lost: bool = True
+    forgets: bool = False
 
     @classmethod
     def from_terms(cls, terms: Terms) -> Lookalike:
@@ -65,14 +69,19 @@ class Lookalike(NamedTuple):
                 f"{found} That may belong to another service, so both will run.\n"
                 f"  If you renamed it, it will repeat work. Give it {self.option} before you start the new workers."
             )
+        if self.forgets:
+            return (
+                f"{found} That has no work and no worker, so the new one replaces it.\n"
+                "  A rollback counts as another rename."
+            )
         if not self.is_held_back:
             return (
                 f"{found} That has no work and no worker, so the new one starts afresh.\n"
                 f"  If you renamed it, give it {self.option} before you start the new workers. It then keeps its state, "
-                "such as a pause, and a rollback repeats nothing."
+                "and a rollback repeats nothing."
             )
         return (
-            f"{found} That {self.risk}, so a new name could repeat or lose work.\n"
+            f"{found} That {self.risk}, so a new name could repeat work, lose work or lift a pause.\n"
             f"  If you renamed or moved it, give it {self.option}.\n"
             f'  If it is new, add "{self.old}" to the list PGBUS["NOT_RENAMED"].'
         )
@@ -82,12 +91,12 @@ def find(kind: Kind, declared: Declared, view: View) -> list[Lookalike]:
     """Return the lookalikes among `declared`, the result of `own.declarations()`. A test database has none."""
     if kind.renaming is None or is_test_run():
         return []
-    recorded = view.identities(kind.name)
+    renaming = kind.renaming
+    recorded = () if renaming.forgets else view.identities(kind.name)
     new = {name: found for name, found in declared.items() if name not in recorded and not found.aliases}
     if not new:
         return []
 
-    renaming = kind.renaming
     active = renaming.active()
     lookalikes = [
         _judge(kind, renaming, old, name, view, is_surely_lost=_is_surely_lost(kind, old, old_declaration, view))
@@ -109,7 +118,8 @@ def _judge(kind: Kind, renaming: Renaming, old: str, new: str, view: View, *, is
         risk = "has a live worker"
     else:
         risk = renaming.work(old, new)
-    return Lookalike(kind.name, old, new, renaming.option(old, new), risk, is_surely_lost)
+    forgets = renaming.forgets and is_surely_lost and not risk
+    return Lookalike(kind.name, old, new, renaming.option(old, new), risk, is_surely_lost, forgets)
 
 
 def all_names(view: View, kind: str, name: str) -> set[str]:

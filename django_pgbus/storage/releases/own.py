@@ -70,6 +70,13 @@ def is_held_back(kind: Kind, name: str) -> bool:
     )
 
 
+def replaced_by(kind: Kind, name: str) -> list[str]:
+    """Return the idle declarations that a new one of this release replaces, except those that another may yet claim."""
+    of_kind = [found for found in _LastDescribed.lookalikes if found.kind == kind.name]
+    awaited = {found.old for found in of_kind if found.is_held_back}
+    return [found.old for found in of_kind if found.new == name and found.forgets and found.old not in awaited]
+
+
 def rename_warnings() -> list[str]:
     """Return a text about each likely rename in the release that this process has stored."""
     return [

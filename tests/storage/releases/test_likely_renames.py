@@ -10,8 +10,9 @@ from unittest import mock
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db import transaction
 
-from django_pgbus import Stream, apps, publish, run_schedule
+from django_pgbus import Stream, apps, pause_schedule, publish, resume_schedule, run_schedule
 from django_pgbus.events import declarations, subscriptions
 from django_pgbus.events.reconciling import reconcile
 from django_pgbus.models import ConsumerGroup, Message, ProcessedEvent, Release, Schedule, ScheduleVersion, Subscription
@@ -20,6 +21,7 @@ from django_pgbus.operations.reporting.task_names import stored_names
 from django_pgbus.storage.postgres.sql import MARK_TEST_DATABASE
 from django_pgbus.storage.releases import known, lookalikes
 from django_pgbus.storage.releases.needs import Need
+from django_pgbus.streams import groups
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.events.examples import a_handler, seen
@@ -311,7 +313,8 @@ def test_a_rename_without_work_or_worker_runs_and_is_never_refused(app, rename, 
         assert re.search(f"Warning.*{rename.new_name}.*{rename.old_name}", app.migrate(rename.new()))
     for code, name in [(rename.new(), rename.new_name), (rename.old, rename.old_name)] * 2:
         if migrates:
-            assert "Warning" not in app.migrate(code)
+            said = app.migrate(code)
+            assert "Warning" not in said or rename is RENAMES["group"]  # Each switch replaces the group.
         worker = app.start(code)
         assert name in stored_declarations()
         assert not reported()
@@ -336,14 +339,170 @@ def test_the_old_handler_misses_no_event_if_the_deploy_is_abandoned_after_migrat
     assert Message.objects.filter(task=rename.old_name).count() == 1
 
 
-def test_a_new_schedule_inherits_neither_the_pause_nor_the_missed_slots_of_its_lookalike(app):
+def test_a_new_schedule_does_not_inherit_the_missed_slots_of_its_lookalike(app):
     rename = RENAMES["renamed recurring task"]
     stop(app.deploy(rename.old))
     yesterday = known.view().now - timedelta(days=1)
-    Schedule.objects.update(next_slot=yesterday, paused_at=yesterday)
+    Schedule.objects.update(next_slot=yesterday)
     app.deploy(rename.new())
-    new = Schedule.objects.get(name=rename.new_name)
-    assert (new.paused_at, new.next_slot > yesterday + timedelta(hours=23)) == (None, True)
+    assert Schedule.objects.get(name=rename.new_name).next_slot > yesterday + timedelta(hours=23)
+
+
+PAUSABLE = {name: rename for name, rename in RENAMES.items() if "handler" not in name}
+each_pausable = pytest.mark.parametrize("rename", PAUSABLE.values(), ids=PAUSABLE)
+
+
+def stop_paused(app, rename):
+    worker = app.deploy(rename.old)
+    if rename is RENAMES["group"]:
+        groups.pause(*rename.old_name.split("/"))
+    else:
+        pause_schedule(rename.old_name)
+    stop(worker)
+
+
+def unpaused():
+    return [*ConsumerGroup.objects.filter(paused_at=None), *Schedule.objects.filter(paused_at=None)]
+
+
+@each_pausable
+def test_a_rename_lifts_no_pause(app, rename):
+    stop_paused(app, rename)
+    said = refusal(app, rename.new())
+    assert "is paused" in said
+
+    stop(app.start(rename.new()))
+    assert reported()
+    assert stored_declarations() == {rename.old_name}
+
+    app.deploy(rename.new(option_in(said)))
+    assert stored_declarations() == {rename.old_name}
+    assert not unpaused()
+
+
+@each_pausable
+@pytest.mark.parametrize("remedy", ["resume", "NOT_RENAMED"])
+def test_a_new_one_starts_in_place_of_a_paused_one_on_request(app, rename, remedy, settings):
+    stop_paused(app, rename)
+    if remedy == "NOT_RENAMED":
+        settings.PGBUS = {"NOT_RENAMED": [rename.old_name]}
+    elif rename is RENAMES["group"]:
+        groups.resume(*rename.old_name.split("/"))
+    else:
+        resume_schedule(rename.old_name)
+    app.deploy(rename.new())
+    assert rename.new_name.removeprefix("ledger/") in [row.name for row in unpaused()]
+
+
+def group(name, start):
+    return "from datetime import UTC, datetime\n" + GROUP.format(name).replace("OPTION", f"start={start}")
+
+
+BEGINNING, END = "'beginning'", "'end'"
+
+
+@pytest.mark.parametrize("start", [BEGINNING, END])
+@pytest.mark.parametrize("migrates", [True, False], ids=["migrate", "only a worker"])
+def test_the_rollback_of_a_group_that_replaced_an_idle_one_repeats_no_entry(app, migrates, start):
+    stop(app.deploy(group("old", start)))
+    worker = (app.deploy if migrates else app.start)(group("new", start))
+    assert stored_declarations() == {"ledger/new"}
+    Stream("ledger").append(1)
+    consume_stream("ledger")
+    stop(worker)
+    Stream("ledger").append(2)
+
+    assert option_in(refusal(app, group("old", start))) == 'group="new"'
+    stop(app.start(group("old", start)))
+    assert stored_declarations() == {"ledger/new"}
+    assert reported()
+
+    app.deploy(group("new", start))
+    consume_stream("ledger")
+    assert seen == [1, 2]
+
+
+def test_the_old_group_misses_no_entry_if_the_deploy_is_abandoned_after_migrate(app):
+    stop(app.deploy(group("old", BEGINNING)))
+    Stream("ledger").append(1)
+    app.migrate(group("new", BEGINNING))
+    Stream("ledger").append(2)
+    app.start(group("old", BEGINNING))
+    assert stored_declarations() == {"ledger/old"}
+    consume_stream("ledger")
+    assert seen == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("start", "is_refused"),
+    [
+        ("1", False),
+        ("2", True),
+        ("datetime(2000, 1, 1, tzinfo=UTC)", False),
+        ("datetime(2999, 1, 1, tzinfo=UTC)", True),
+    ],
+)
+def test_a_group_is_not_replaced_by_one_that_starts_after_its_waiting_entries(app, start, is_refused):
+    app.migrate(group("old", BEGINNING))
+    Stream("ledger").append(1)
+    (refusal if is_refused else type(app).migrate)(app, group("new", start))
+    assert stored_declarations() == {"ledger/old" if is_refused else "ledger/new"}
+
+
+@pytest.mark.parametrize("work", ["failed entry", "routed job"])
+def test_a_group_with_work_from_entries_that_are_older_than_itself_is_not_idle(app, work):
+    app.migrate("ledger = Stream('ledger')")
+    Stream("ledger").append(1)
+    app.migrate(group("old", BEGINNING))
+    consume_stream("ledger")
+    if work == "failed entry":
+        ConsumerGroup.objects.get().exceptions.create(position=1, status="dead")
+    else:
+        execute("UPDATE pgbus_stream_cursors SET advanced_at = now()")  # Routing leaves no other trace in the group.
+    assert "has handled entries" in refusal(app, group("new", END))
+
+
+def test_a_group_starts_no_later_than_the_one_that_it_replaces(app):
+    app.migrate(group("old", END))
+    with transaction.atomic():  # To `migrate`, this gap looks like an entry that is about to be committed.
+        Stream("ledger").append(1)
+        transaction.set_rollback(True)
+    app.migrate(group("new", END))
+    assert list(ConsumerGroup.objects.values_list("name", "cursor__claimed")) == [("new", 0)]
+
+
+def test_a_group_that_may_be_another_services_is_not_forgotten(app):
+    stop(app.deploy(group("old", BEGINNING)))
+    Release.objects.update(apps=["yard", "billing"])
+    app.deploy(group("new", BEGINNING))
+    assert stored_declarations() == {"ledger/old", "ledger/new"}
+
+
+def test_a_group_is_not_forgotten_while_another_lookalike_is_held_back_for_it(app):
+    stop(app.deploy(group("old", BEGINNING)))
+    Stream("ledger").append(1)
+    app.start(group("new", BEGINNING) + group("late", END))
+    assert stored_declarations() == {"ledger/old", "ledger/new"}
+
+
+@pytest.mark.parametrize("change", ["entry", "pause", "worker"])
+def test_a_group_that_is_no_longer_idle_when_its_lookalike_is_created_is_not_forgotten(app, change):
+    stop(app.deploy(group("old", END)))
+    declare = groups.declare_for_migrate
+
+    def change_and_declare(using):
+        if change == "entry":
+            Stream("ledger").append(1)
+        elif change == "pause":
+            groups.pause("ledger", "old")
+        else:
+            stored.add_worker_row(None)
+            execute("UPDATE pgbus_workers SET streams = 'ledger/old'")
+        return declare(using)
+
+    with mock.patch.object(groups, "declare_for_migrate", change_and_declare):
+        app.migrate(group("new", END))
+    assert stored_declarations() == {"ledger/old", "ledger/new"}
 
 
 @pytest.mark.parametrize(
