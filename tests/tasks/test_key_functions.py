@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
 import json
@@ -508,6 +509,43 @@ def test_under_trace_a_share_and_a_remote_key_refuse_a_shifted_call(settings):
 )
 def test_under_trace_other_calls_keep_their_keys(decorators, parameters, key, args, kwargs):
     assert key_of(key, traced(decorators, parameters), *args, **kwargs) == "7"
+
+
+def timed(func):
+    @functools.wraps(func)
+    def wrapper(*args, **kwargs):
+        with contextlib.nullcontext(func.__name__):
+            return func(*args, **kwargs)
+
+    return wrapper
+
+
+def with_client_by_assignment(func):
+    @functools.wraps(func)
+    def wrapper(*args, **kwargs):
+        args = ("client", *args)
+        return func(*args, **kwargs)
+
+    return wrapper
+
+
+def with_client_if_missing(func):
+    @functools.wraps(func)
+    def wrapper(*args, **kwargs):
+        return func(*args, **kwargs) if "client" in kwargs else functools.partial(func, "client")(*args, **kwargs)
+
+    return wrapper
+
+
+@pytest.mark.parametrize("decorators", [[timed], [timed, timed], [timed, transaction.atomic, timed]])
+def test_under_trace_a_wrapper_that_passes_its_arguments_on_keeps_every_key(decorators):
+    assert key_of(lambda order: f"{order}", traced(decorators, CHARGE), "client", 7) == "7"
+
+
+@pytest.mark.parametrize("decorator", [with_client, with_client_by_assignment, with_client_if_missing])
+def test_under_trace_a_timer_does_not_hide_the_shift(decorator):
+    with pytest.raises(InvalidKey, match="by keyword"):
+        key_of(lambda order: f"{order}", traced([decorator, timed], CHARGE), 7, "USD")
 
 
 def test_a_declared_signature_above_trace_is_trusted():
