@@ -98,8 +98,12 @@ class Settings:
     MAX_ATTEMPTS: int = _setting(
         5, "Number of attempts before a failing job becomes a dead letter.", kind="count", low=1
     )
-    BACKOFF_BASE: float = _setting(
-        5.0, "Delay before the first retry. It doubles after each further failure.", unit="s", kind="duration", low=0
+    BACKOFF_BASE: float = _setting(5.0, "Delay before the first retry.", unit="s", kind="duration", low=0)
+    BACKOFF_FACTOR: float = _setting(
+        4.0,
+        "Factor by which the delay grows after each further failure. If you set BACKOFF_BASE, the default is 2.",
+        kind="number",
+        low=1,
     )
     BACKOFF_CAP: float = _setting(
         300.0,
@@ -340,7 +344,11 @@ def _load(declared: object) -> Settings:
         raise TypeError(f"must be a dict, not {type(declared).__name__}.")
 
     fields_by_name = _fields_by_name()
-    values = {name: _read(fields_by_name[name], value) for name, value in declared.items() if name in fields_by_name}
+    given = {name: value for name, value in declared.items() if name in fields_by_name and not _is_blank(value)}
+    values = {name: _read(fields_by_name[name], value) for name, value in given.items()}
+    if "BACKOFF_BASE" in values:  # A project that has tuned its first wait gets gentler growth.
+        values.setdefault("BACKOFF_FACTOR", 2.0)
+
     listed = values.get("MIDDLEWARE", ())
     # Without this middleware, a tenant's job would change the rows that have its ids in the public schema.
     if _has_django_tenants() and TENANT_MIDDLEWARE not in listed:
@@ -363,12 +371,16 @@ def _fields_by_name() -> dict[str, Field[Any]]:
     return {setting.name: setting for setting in fields(Settings)}
 
 
+def _is_blank(value: object) -> bool:
+    return isinstance(value, str) and not value.strip()
+
+
 def _read(setting: Field[Any], value: Any) -> Any:
     """Convert and validate the value of one setting. An error's message completes a sentence that names the setting."""
     allows_none = setting.metadata["kind"].endswith("?") or setting.default is None
     if value is None and allows_none:
         return None
-    if isinstance(value, str) and not value.strip():
+    if _is_blank(value):
         return setting.default
 
     kind = setting.metadata["kind"].rstrip("?")
@@ -405,7 +417,7 @@ def _read(setting: Field[Any], value: Any) -> Any:
 
 
 def _number(value: Any, kind: str, low: float | None) -> Any:
-    """Validate a "duration", a "count", or a "share" between 0 and 1."""
+    """Validate a "duration", a "count", a "number", or a "share" between 0 and 1."""
     if kind == "duration" and (seconds := as_seconds(value)) is not None:
         value = seconds
 

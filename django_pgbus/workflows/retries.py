@@ -74,7 +74,13 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
     runnable.open(invocation, worker="")  # This decodes the arguments.
     subject = runnable.result_or_event_of(invocation)
     return backoff.delay(
-        runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=invocation.scrub
+        runnable.policy.backoff,
+        error,
+        subject,
+        failures,
+        path=run.delivery.task,
+        scrub=invocation.scrub,
+        is_urgent=backoff.is_urgent(run.delivery, is_step=True),
     )
 
 

@@ -26,6 +26,7 @@ ACCEPTS = {
     "patch_groups": "list",
     "duration": "seconds or timedelta",
     "count": "integer",
+    "number": "number",
     "share": "number",
     "text": "string",
     "flag": "True or False",

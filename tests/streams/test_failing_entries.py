@@ -151,6 +151,33 @@ def test_the_delay_of_a_custom_backoff_is_used_exactly():
     assert cursor() == (3, 0), "what is not done with keeps its entry"
 
 
+@pytest.mark.parametrize(
+    ("options", "waits"),
+    [
+        ({}, [0.001, 0.004, 0.016]),
+        ({"key": lambda entry: "one"}, [0.001, 0.004, 0.016]),
+        ({"key": lambda entry: "one", "on_dead_letter": "continue"}, [0.001, 0.002, 0.004]),
+    ],
+)
+def test_the_default_wait_only_doubles_if_the_last_failure_frees_the_key(settings, options, waits):
+    settings.PGBUS = {"BACKOFF_BASE": 0.001, "BACKOFF_FACTOR": 4, "BACKOFF_JITTER": 0}
+    a_stream(entries=1)
+
+    @as_module_level
+    def handler(entry):
+        raise ConnectionError
+
+    a_group(handler, max_attempts=4, **options)
+    calls, _kept = record_signal(signals.entry_failed)
+
+    def is_dead():
+        run_consumer_groups()
+        return failed()[0].status == "dead"
+
+    until(is_dead)
+    assert [call["delay"] for call in calls] == pytest.approx(waits)
+
+
 @pytest.mark.parametrize("ends", [SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError])
 @pytest.mark.parametrize("size", [None, 10])
 def test_a_handler_that_ends_its_thread_has_failed_and_others_go_on(ends, size):

@@ -10,12 +10,16 @@ Jitter keeps jobs that have failed together from all returning together.
 from __future__ import annotations
 
 import random
+import sys
 from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import GiveUp, Snooze, TryLater
 from django_pgbus.runtime.execution.failures import Scrub, describe
+from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.jobs.constraints import parse_or_empty
+from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.tasks.policy import MAX_BACKOFF_SECONDS, Backoff
 from django_pgbus.utils.durations import as_seconds
 
@@ -24,8 +28,8 @@ from django_pgbus.utils.durations import as_seconds
 TRY_LATER_SECONDS: Final = (1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
 # The shortest wait after TryLater, so that `delay=0` does not call a failing service in a tight loop.
 MIN_TRY_LATER_SECONDS: Final = 0.05
-# Without a limit, the power would overflow after very many failures.
-MAX_DELAY_DOUBLINGS: Final = 64
+# The wait of an urgent job grows by at most this factor.
+URGENT_FACTOR: Final = 2.0
 
 
 def delay(
@@ -36,6 +40,7 @@ def delay(
     *,
     path: str,
     scrub: Scrub | None = None,
+    is_urgent: bool = False,
 ) -> float | None:
     """
     Return the seconds to wait after `failures` failed attempts, or None if the job should not be retried.
@@ -43,11 +48,12 @@ def delay(
     backoff: the function that the task or handler declares, if any. Its result is neither capped nor jittered.
     result_or_event: the TaskResult, Event or Entry to pass to that function. It is None if the payload is invalid.
     path, scrub: the name of the task or handler, and the function that masks the job's secrets, for `backoff_broken`.
+    is_urgent: as for `default_delay()`.
     """
     if isinstance(exception, GiveUp):
         return None
     if backoff is None or result_or_event is None:
-        return default_delay(failures)
+        return default_delay(failures, is_urgent=is_urgent)
 
     try:
         returned = backoff(exception, result_or_event)
@@ -55,15 +61,37 @@ def delay(
     except BaseException as error:
         # The function has raised, called sys.exit() or returned an invalid value. A bug in it must not lose the job.
         signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
-        return default_delay(failures)
+        return default_delay(failures, is_urgent=is_urgent)
 
 
-def default_delay(failures: int) -> float:
-    """Return the wait for a job that has no usable backoff function. The first failure waits about BACKOFF_BASE."""
+def default_delay(failures: int, *, is_urgent: bool = False) -> float:
+    """
+    Return the wait for a job that has no usable backoff function. The first failure waits about BACKOFF_BASE.
+
+    By default the wait grows fourfold, so that five attempts outlast an outage of five minutes. If the job `is_urgent`, it
+    only doubles.
+    """
     settings = get_settings()
-    doublings = min(max(failures - 1, 0), MAX_DELAY_DOUBLINGS)
-    wait = min(settings.BACKOFF_BASE * 2.0**doublings, settings.BACKOFF_CAP)
+    factor = min(settings.BACKOFF_FACTOR, URGENT_FACTOR) if is_urgent else settings.BACKOFF_FACTOR
+    try:
+        growth = factor ** max(failures - 1, 0)
+    except OverflowError:
+        growth = sys.float_info.max
+    wait = min(settings.BACKOFF_BASE * growth, settings.BACKOFF_CAP)
     return wait * random.uniform(1 - settings.BACKOFF_JITTER, 1 + settings.BACKOFF_JITTER)  # noqa: S311
+
+
+def is_urgent(job: Delivery, *, is_step: bool = False) -> bool:
+    """
+    Return whether long waits would do harm: the job could expire, or other jobs wait until its last attempt has failed.
+
+    This reads only what is stored with the job, so it also works in the supervisor. With `is_step`, only a step of the
+    job's workflow has failed.
+    """
+    if options_in(job.payload).expires is not None:
+        return True
+    rules = parse_or_empty(job.constraints).rules
+    return any(rule.needs_short_waits(is_event=job.event is not None, is_step=is_step) for rule in rules)
 
 
 def try_later_in(error: BaseException) -> TryLater | None:

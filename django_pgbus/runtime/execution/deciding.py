@@ -352,7 +352,7 @@ def after_worker_killed(
 
     # The project's code must not block the supervisor, so it runs in another thread. If it raises or takes too long, the
     # default backoff applies.
-    default_delay = backoff.default_delay(delivery.attempts) if step == "retry" else None
+    default_delay = _default_delay(delivery) if step == "retry" else None
     answer = concluding.call_in_own_thread("handling of a failed attempt", invocation, ask_features_and_backoff)
     delay, reason = answer or (default_delay, step)
 
@@ -562,7 +562,7 @@ def _fail_with_defaults(run: JobRun, error: BaseException, failure: FailureDescr
             is_retry_forbidden=is_retry_forbidden,
             result_is_unstorable=run.result_is_unstorable,
         )
-        delay = backoff.default_delay(run.delivery.attempts) if step == "retry" else None
+        delay = _default_delay(run.delivery) if step == "retry" else None
 
     entry = _error_entry(run, error, failure)
     outcome = outcome_of_failure(invocation, entry, delay, step, time.monotonic(), run.requested_retry)
@@ -673,9 +673,9 @@ def _retry_delay(invocation: Invocation, error: BaseException) -> float | None:
     """Return None if the backoff function gives up."""
     runnable = invocation.runnable
     backoff_function = runnable.policy.backoff if runnable is not None else None
-    failures = invocation.delivery.attempts
+    delivery = invocation.delivery
 
-    delay: float | None = backoff.default_delay(failures)  # This stands if anything below raises, even SystemExit.
+    delay: float | None = _default_delay(delivery)  # This stands if anything below raises, even SystemExit.
     try:
         # Only a backoff function needs the TaskResult or Event, and the context of the job's middleware.
         result_or_event = None
@@ -690,13 +690,18 @@ def _retry_delay(invocation: Invocation, error: BaseException) -> float | None:
                 backoff_function,
                 error,
                 result_or_event,
-                failures,
-                path=invocation.delivery.task,
+                delivery.attempts,
+                path=delivery.task,
                 scrub=invocation.scrub,
+                is_urgent=backoff.is_urgent(delivery),
             )
     except BaseException as second_error:
         report_error(signals.RECEIVER, second_error)
     return delay
+
+
+def _default_delay(delivery: Delivery) -> float:
+    return backoff.default_delay(delivery.attempts, is_urgent=backoff.is_urgent(delivery))
 
 
 # --- The stored error ---------------------------------------------------------------------------------------

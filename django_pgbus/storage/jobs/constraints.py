@@ -81,6 +81,10 @@ class Bound:
         """Return whether the job is discarded if another holds its key when a worker claims it."""
         return False
 
+    def needs_short_waits(self, *, is_event: bool, is_step: bool) -> bool:
+        """Return whether a failing job should reach its last attempt soon, because the rule holds up others until then."""
+        return False
+
     def terms(self) -> dict[str, Any]:
         """Return the fields to store, in the order of their definition. A field that has its default is left out."""
         return {

@@ -1,4 +1,4 @@
-"""The retry delay doubles up to a cap or comes from the task's function. A broken function loses no job."""
+"""The retry delay grows up to a cap or comes from the task's function. A broken function loses no job."""
 
 from __future__ import annotations
 
@@ -27,10 +27,8 @@ def broken():
     signals.backoff_broken.disconnect(hear)
 
 
-@pytest.mark.parametrize(
-    ("failures", "seconds"), [(1, 5), (2, 10), (3, 20), (6, 160), (7, 300), (50, 300), (10**6, 300), (0, 5)]
-)
-def test_the_wait_doubles_up_to_the_cap_and_varies(failures, seconds):
+@pytest.mark.parametrize(("failures", "seconds"), [(1, 5), (2, 20), (3, 80), (4, 300), (50, 300), (10**6, 300), (0, 5)])
+def test_the_wait_grows_up_to_the_cap_and_varies(failures, seconds):
     waits = [default_delay(failures) for _ in range(200)]
     assert all(seconds * 0.85 <= wait <= seconds * 1.15 for wait in waits)
     assert len(set(waits)) > 100
@@ -60,7 +58,7 @@ def test_the_delay_of_a_custom_backoff_is_used_exactly(answer, seconds, broken):
 
 @pytest.mark.parametrize("answer", [True, "10", -1, -0.001, math.nan, math.inf, 1e10, [], timedelta(-1), timedelta.max])
 def test_an_invalid_delay_falls_back_to_the_default_and_is_reported(answer, broken):
-    assert 17 <= delay(lambda exception, task_result: answer, ERROR, RESULT, 3, path="shop.pay") <= 23
+    assert 17 <= delay(lambda exception, task_result: answer, ERROR, RESULT, 2, path="shop.pay") <= 23
     assert [said["task"] for said in broken] == ["shop.pay"]
     assert "backoff must return" in str(broken[0]["exception"])
 
