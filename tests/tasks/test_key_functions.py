@@ -6,6 +6,7 @@ import contextlib
 import functools
 import inspect
 import json
+import operator
 import random
 import traceback
 from dataclasses import dataclass
@@ -537,7 +538,37 @@ def with_client_if_missing(func):
     return wrapper
 
 
-@pytest.mark.parametrize("decorators", [[timed], [timed, timed], [timed, transaction.atomic, timed]])
+def retried(func):
+    @functools.wraps(func)
+    def wrapper(*args, **kwargs):
+        print("Calling", func)
+        return operator.call(func, *args, **kwargs)
+
+    return wrapper
+
+
+def updated(func):
+    def wrapper(*args, **kwargs):
+        return func(*args, **kwargs)
+
+    return functools.update_wrapper(wrapper, func)
+
+
+def with_client_first(func):
+    @functools.wraps(func)
+    def wrapper(*args, **kwargs):
+        return func("client", *args, **kwargs)
+
+    return wrapper
+
+
+@pytest.mark.parametrize("key", [lambda **kwargs: f"{kwargs.get('order')}", lambda client, order: f"{order}"])
+def test_under_trace_no_later_argument_is_read_if_the_source_shows_a_supplied_one(key):
+    with pytest.raises(InvalidKey, match="by keyword"):
+        key_of(key, traced([with_client_first, timed], CHARGE), 7, "USD")
+
+
+@pytest.mark.parametrize("decorators", [[timed], [retried], [updated], [timed, transaction.atomic, timed]])
 def test_under_trace_a_wrapper_that_passes_its_arguments_on_keeps_every_key(decorators):
     assert key_of(lambda order: f"{order}", traced(decorators, CHARGE), "client", 7) == "7"
 
