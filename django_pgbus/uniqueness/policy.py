@@ -13,7 +13,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.storage.jobs.constraints import Bound, Constraints, Formats, Texts
+from django_pgbus.storage.jobs.constraints import Bound, Chore, Constraints, Formats, Texts
 from django_pgbus.storage.postgres.keys import stored
 from django_pgbus.tasks import tenant_keys
 from django_pgbus.tasks.rules import Key, Rule, choice_problem
@@ -141,6 +141,11 @@ class BoundKey(Bound):
             tenant = terms.get("tenant")
             return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"], tenant=tenant)
         return None
+
+    @property
+    def chore(self) -> Chore:
+        """Return the chore of freeing the key."""
+        return Chore.KEY if self.is_held_from_enqueue else Chore.RUN_KEY
 
     def describe(self, formats: Formats) -> str:
         """Return the translated text that a job's page in the admin shows for the rule."""

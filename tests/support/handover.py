@@ -18,5 +18,6 @@ def hand_over(*runs, levels=(DEFAULT,)):
     """Store the successes of these runs, and return the jobs that were leased to the worker."""
     leased, now = [], time.monotonic()
     outcomes = [Success(delivery=run, result="null", ran_for=0.1, ended=now) for run in runs]
-    handover.complete(outcomes, now, handover.Offer(WORKER, LEASE, dict.fromkeys(levels, 0), leased.extend))
+    offer = handover.Offer(WORKER, LEASE, dict.fromkeys(levels, 0), leased.extend)
+    handover.complete(outcomes, now, offer, in_turn=bool(handover.limit_to_hand_over(runs[0]).share))
     return leased

@@ -10,7 +10,7 @@ from django.utils.translation import gettext_lazy as _
 from django.utils.translation import ngettext
 
 from django_pgbus.exceptions import GiveUp
-from django_pgbus.storage.jobs.constraints import Bound, Formats, Texts
+from django_pgbus.storage.jobs.constraints import Bound, Chore, Formats, Texts
 from django_pgbus.tasks.policy import ExceptionClasses
 from django_pgbus.tasks.rules import Key, Rule, count_problem
 from django_pgbus.utils.durations import as_seconds
@@ -103,6 +103,11 @@ class BoundBreaker(Bound):
                 if not CircuitBreaker(on=OSError, after=after, at_most=at_most).problem():
                     return cls(key=key, name=name, after=after, at_most=at_most)
         return None
+
+    @property
+    def chore(self) -> Chore:
+        """Return the chore of resetting the count of failures."""
+        return Chore.BREAKER
 
     def describe(self, formats: Formats) -> str:
         """Return the terms in the user's language."""

@@ -12,7 +12,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.compat import AnyTask
-from django_pgbus.storage.jobs.constraints import Bound, Formats, Texts
+from django_pgbus.storage.jobs.constraints import Bound, Chore, Formats, Texts
 from django_pgbus.storage.queues import requirements
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.rules import Key, Rule
@@ -129,6 +129,11 @@ class BoundDebounce(Bound):
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         times = {field: terms[field] for field in ("wait", "at_most", "waited") if field in terms}
         return cls(key=key, name=name, **times) if all(type(time) is float for time in times.values()) else None
+
+    @property
+    def chore(self) -> Chore:
+        """Return the chore of the key, which the job holds while it runs."""
+        return Chore.RUN_KEY
 
     def describe(self, formats: Formats) -> str:
         """Return the translated text that a job's page in the admin shows for the rule."""

@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple, Self
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.storage.jobs.constraints import Bound, Formats, Texts, parse_or_empty
+from django_pgbus.storage.jobs.constraints import Bound, Chore, Formats, Texts, parse_or_empty
 from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
 from django_pgbus.utils.durations import as_seconds
 
@@ -176,7 +176,6 @@ class BoundRate(Bound):
 
     option = "rate"
     waits_for = "rate"
-    needs_cleanup = False  # A job spends its token when it starts, so it has nothing to free when it ends.
     texts = Texts(
         title=_("Rate limit"),
         state=_("waiting for its rate limit"),
@@ -197,6 +196,11 @@ class BoundRate(Bound):
             case {"to": to, "per": per, "burst": burst} if not Rate(to=to, per=per, burst=burst).problem():
                 return cls(key=key, name=name, to=to, per=per, burst=burst)
         return None
+
+    @property
+    def chore(self) -> Chore:
+        """Return no chore, because a job spends its token when it starts."""
+        return Chore.NONE
 
     def describe(self, formats: Formats) -> str:
         """Describe the rule in the user's language."""

@@ -14,6 +14,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
+from enum import Flag, auto
 from functools import cache, lru_cache
 from typing import Any, ClassVar, NamedTuple, Protocol, Self, TypeVar
 
@@ -22,6 +23,24 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus import features
 from django_pgbus.storage.postgres.keys import key_problem
 from django_pgbus.storage.queues import requirements
+
+
+class Chore(Flag):
+    """The things that a job's ending may have to do besides moving its row. `chores.py` works out a job's."""
+
+    NONE = 0
+    SLOT = auto()  # Free its concurrency slot.
+    KEY = auto()  # Free the uniqueness key that it has held since its enqueue.
+    RUN_KEY = auto()  # Free the key that its run has taken, as under "while_executing" or `debounce`.
+    BREAKER = auto()  # Tell its circuit breaker.
+    EVENT_CLAIM = auto()  # Complete or release the claim on its event.
+    BATCH = auto()  # Count it in its batch.
+    LINK = auto()  # Enqueue the next link of its chain, or its successor after restart().
+    COMPENSATIONS = auto()  # Enqueue or forget the jobs that it has registered with on_cancel().
+    REPORT = auto()  # Report its success to another system, such as Celery's result backend.
+    CHILDREN = auto()  # Cancel its child jobs.
+    NEXT_RUN = auto()  # Store its new payload, or what it waits for.
+    UNKNOWN = auto()  # Every feature must look for itself.
 
 
 class Formats(Protocol):
@@ -65,7 +84,6 @@ class Bound:
     waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
     is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
     prevents_overlap: ClassVar[bool] = False  # whether a run holds a slot or key that keeps other runs out
-    needs_cleanup: ClassVar[bool] = True  # whether an `on_end` hook has work to do when the job succeeds
     requires: ClassVar[frozenset[str]] = frozenset()  # the features that a worker needs to enforce the rule
 
     key: str
@@ -75,6 +93,11 @@ class Bound:
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         raise NotImplementedError
+
+    @property
+    def chore(self) -> Chore:
+        """Return what the rule leaves to do when the job succeeds."""
+        return Chore.UNKNOWN
 
     @property
     def drops_at_claim(self) -> bool:

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from django.db import DatabaseError
 
 from django_pgbus.storage.formats import document
-from django_pgbus.storage.jobs import constraints, hooks, missing_code
+from django_pgbus.storage.jobs import chores, hooks, missing_code
 from django_pgbus.storage.jobs.outcomes import (
     Cancelled,
     DeadLettered,
@@ -26,7 +26,6 @@ from django_pgbus.storage.jobs.outcomes import (
     Rescheduled,
     StoredOutcome,
     Success,
-    is_expired_parent,
 )
 from django_pgbus.storage.jobs.sql import DISCARD_IF_REQUESTED
 from django_pgbus.storage.postgres import retrying
@@ -64,18 +63,7 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
 
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
-    # Skip the jobs that concern no feature, so that a plain job costs no hook. A job with an `outcome` is always kept:
-    # the worker passes it here only if `_needs_more_statements()` has found work for a hook.
-    affected = [
-        job
-        for job in jobs
-        if job.constrained
-        or job.batch is not None
-        or job.is_parent
-        or job.has_compensations
-        or job.has_failure_task
-        or job.outcome
-    ]
+    affected = [job for job in jobs if chores.of_ended(job)]  # A plain job costs no hook.
     if not affected:
         return []
 
@@ -136,7 +124,7 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
 
     if may_commit:
         # In the usual case, archiving is the transaction's last statement, so the COMMIT can be sent together with it.
-        if can_append_commit() and not _needs_more_statements(success):
+        if can_append_commit() and not chores.of_run(delivery):
             return _archive_and_commit(delivery, params)
 
         # Otherwise the caller's block commits. Avoid the savepoint with which `_store()` undoes a refused outcome, because
@@ -144,7 +132,7 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         with idle_timeout():
             if not _archive(params):
                 return False
-            if _needs_more_statements(success):
+            if chores.of_run(delivery):
                 return _end_succeeded(success)
             return True
 
@@ -357,7 +345,7 @@ def _store(
     sorted_outcomes = sorted(outcomes, key=attrgetter("delivery.id"))
 
     # If no job needs cleanup, the statement runs alone, which saves BEGIN and COMMIT.
-    needing_cleanup = {outcome.delivery.id: outcome for outcome in filter(_needs_more_statements, sorted_outcomes)}
+    needing_cleanup = {outcome.delivery.id: outcome for outcome in filter(chores.of_outcome, sorted_outcomes)}
     if not needing_cleanup:
         return retrying(lambda: write(sorted_outcomes))
 
@@ -380,41 +368,6 @@ def _store(
     for callback in callbacks:  # The `on_end` hooks have left this work for after the transaction.
         callback()
     return discarded_by_id
-
-
-def _needs_more_statements(outcome: StoredOutcome) -> bool:
-    """Return whether storing this outcome may take more than one statement, as when an `on_end` hook has work to do."""
-    delivery = outcome.delivery
-    if delivery.batch is not None or delivery.next_link is not None or delivery.has_compensations:
-        return True
-    if delivery.reports_success:
-        return True
-
-    # Successes are frequent, so it pays to read the job's rules and see whether one of them has anything to release.
-    if type(outcome) is Success:
-        return delivery.constraints is not None and _success_needs_cleanup(
-            constraints.parse_or_empty(delivery.constraints)
-        )
-
-    if delivery.constraints is not None:
-        return True  # The job may hold a slot or a key.
-    if type(outcome) is Rescheduled:
-        # Another statement stores the job's new payload, or what a suspended job waits for.
-        return outcome.replacement is not None or outcome.wait is not None
-    return is_expired_parent(outcome)  # Its children must be cancelled.
-
-
-def _success_needs_cleanup(stored: constraints.Constraints) -> bool:
-    """Return whether an `on_end` hook may have work to do after a job with a non-NULL `constraints` column succeeds."""
-    if stored.claims_event:
-        return True  # The job's claim on its event must be completed.
-
-    # The column is not NULL, so an empty `stored` means that this pgbus version did not understand its value.
-    is_readable = bool(stored.requires or stored.rules or stored.on_failure)
-    if not is_readable:
-        return True  # The job may hold a slot or a key.
-
-    return any(rule.needs_cleanup for rule in stored.rules)
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
