@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from django_pgbus.worker.config import ProcessPlan
     from django_pgbus.worker.descriptor_health import DescriptorHealth
     from django_pgbus.worker.loops.completer import Completer
+    from django_pgbus.worker.loops.dispatcher import Dispatcher
     from django_pgbus.worker.loops.listener import ListenLoop
     from django_pgbus.worker.pools.child_group import ChildGroup
     from django_pgbus.worker.pools.queue_group import QueueGroup
@@ -47,6 +48,7 @@ class ProcessStatus:
         stream_loop: StreamLoop,
         inbox_loop: InboxLoop,
         listener: ListenLoop,
+        dispatcher: Dispatcher,
         throttle: Throttle,
         threads: BackgroundThreads,
         descriptors: DescriptorHealth,
@@ -64,6 +66,7 @@ class ProcessStatus:
         self._stream_loop = stream_loop
         self._inbox_loop = inbox_loop
         self._listener = listener
+        self._dispatcher = dispatcher
         self._throttle = throttle
         self._threads = threads
         self._descriptors = descriptors
@@ -138,6 +141,8 @@ class ProcessStatus:
         # the problem stays visible until its next try has had time to fail too.
         if time.monotonic() < self._completer.rules_not_stored_until:
             return Shortage.NEW_RULES
+        if self._dispatcher.is_stalled(self._plan.lease):
+            return Shortage.STALLED_SWEEP
         return None
 
     def _troubles(self) -> list[str]:

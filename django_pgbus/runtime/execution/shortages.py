@@ -99,6 +99,7 @@ class Shortage(StrEnum):
     NO_THREADS = "no_threads"
     NO_DESCRIPTORS = "no_descriptors"  # See `worker/descriptor_health.py`.
     DELAYED_WRITES = "delayed_writes"  # The write of finished work keeps failing, and is repeated.
+    STALLED_SWEEP = "stalled_sweep"  # A sweep has run far too long, and holds up the other maintenance.
 
     @property
     def is_connection_limit(self) -> bool:

@@ -26,6 +26,9 @@ from django_pgbus.worker.loops.sweeps import SWEEPS
 
 ELECTION_CHECK_SECONDS: Final = 5.0
 PAUSE_BETWEEN_BATCHES_SECONDS: Final = 0.1
+# One batch of a sweep counts as stalled after the shorter of these two times.
+STALLED_AFTER_SECONDS: Final = 120.0
+STALLED_AFTER_LEASES: Final = 4
 
 
 class Dispatcher(ConnectedLoop):
@@ -42,6 +45,7 @@ class Dispatcher(ConnectedLoop):
         ]
         self._began = time.monotonic()
         self._due_at = {sweep.name: 0.0 for sweep in sweeps}
+        self._advanced_at = float("inf")  # when the running step or its latest sweep began; infinity between steps
 
         # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed.
         self._sweeps_yet_to_finish = set(self._due_at)
@@ -55,7 +59,20 @@ class Dispatcher(ConnectedLoop):
             # reconnect, so nothing must wait for it.
             self.outage.leave(self)
             return ELECTION_CHECK_SECONDS
-        return super().step()
+
+        self._advanced_at = time.monotonic()
+        try:
+            return super().step()
+        finally:
+            self._advanced_at = float("inf")
+
+    def is_stalled(self, lease: float) -> bool:
+        """
+        Return whether one sweep, or what precedes the sweeps, has run far too long. Thread-safe.
+
+        The process keeps its role all the same, because the next dispatcher would probably hang in the same place.
+        """
+        return time.monotonic() - self._advanced_at > min(STALLED_AFTER_SECONDS, STALLED_AFTER_LEASES * lease)
 
     def connected(self) -> None:
         """Make the sweeps use indexes on each new connection, whatever the table statistics say."""
@@ -71,6 +88,7 @@ class Dispatcher(ConnectedLoop):
         for sweep in due_sweeps:
             if self.stopping or not self._is_elected():
                 return 0.0  # The loop ends, or its next `step()` closes the connection.
+            self._advanced_at = time.monotonic()
             has_more_rows = self._run_sweep(sweep, is_needed=sweep.needs not in unused_features)
             if has_more_rows:
                 self._due_at[sweep.name] = time.monotonic() + PAUSE_BETWEEN_BATCHES_SECONDS

@@ -143,6 +143,7 @@ def a_paused_queue_of_events_that_nobody_serves() -> None:
         (lambda: DeadLetterFactory(died_at=rows.now() - timedelta(days=1)), "dead_letters", "1 dead letter"),
         (lambda: MessageFactory(task=rows.GONE), "unknown_task", rows.GONE),
         (lambda: Election.objects.all().delete(), "no_dispatcher", "dispatcher"),
+        (lambda: Worker.objects.update(state="stalled_sweep"), "stalled_maintenance", "share_by"),
     ],
 )
 def test_the_report_and_the_overview_name_the_same_problems(
@@ -153,6 +154,17 @@ def test_the_report_and_the_overview_name_the_same_problems(
     assert without_ages(report) == without_ages(overview)
     assert value in report[code]
     assert health_report().status is not Status.OK
+
+
+def test_a_stalled_sweep_is_not_reported_once_another_worker_runs_the_maintenance() -> None:
+    WorkerFactory(state="stalled_sweep")
+    assert health_report().status is Status.OK
+
+
+def test_a_dispatcher_that_died_in_a_stalled_sweep_is_only_unresponsive() -> None:
+    Worker.objects.update(state="stalled_sweep", lease=timedelta(seconds=-1))
+    WorkerFactory()
+    assert [problem.code for problem in health_report().problems] == ["unresponsive_workers"]
 
 
 @pytest.mark.parametrize(("seconds", "long"), [(299.0, False), (301.0, True)])

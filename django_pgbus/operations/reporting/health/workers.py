@@ -1,4 +1,4 @@
-"""The problems of worker processes: missing heartbeats or notifications, shortages, and the lack of a dispatcher."""
+"""The problems of worker processes: missing heartbeats or notifications, shortages, and maintenance that waits."""
 
 from __future__ import annotations
 
@@ -33,6 +33,19 @@ def problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
     yield from _heartbeat_problems(workers)
     yield from _notification_problems(workers)
     yield from _shortage_problems(workers)
+    yield from _maintenance_problems(workers)
+
+
+def _maintenance_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
+    # A sweep holds up nothing once its process has lost the role.
+    if names := _names_of_workers_with(Shortage.STALLED_SWEEP, [worker for worker in workers if worker.dispatcher]):
+        cause = gettext("A maintenance sweep has run far too long, so the other sweeps and repairs wait.")
+        action = gettext(
+            "Look for a lock in the database, or for code that hangs, such as a share_by function. End the lock, or fix "
+            "the code and restart the worker."
+        )
+        yield Problem.about(names, code="stalled_maintenance", cause=cause, action=action, page="worker")
+
     if _lacks_dispatcher(workers):
         yield Problem(
             code="no_dispatcher",
