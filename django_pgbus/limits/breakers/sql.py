@@ -11,7 +11,7 @@ queue as the probe. From the probe's claim, `next_at` is its start, and no other
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import queue_paused
+from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE, breaker_key, is_ordered, queue_paused
 
 # If the probe's task also has a rate limit, the probe may be parked until that limit lets it start. This is then the rate
 # limit's key, and otherwise NULL. Meanwhile no other job with that key may become a probe, because an older job would be
@@ -184,6 +184,56 @@ LOCK_PACED = Statement(
     FOR UPDATE SKIP LOCKED
     """,
     locks=("blocked_executions",),
+)
+
+# The first jobs that wait for a slot of the key `semaphore`, whatever their shares.
+_FIRST_OF_KEY = """
+    SELECT id FROM pgbus_blocked_executions
+    WHERE waits_for = 'semaphore' AND key = %(semaphore)s::text AND due_at IS NULL
+    ORDER BY due_at, priority DESC, id
+    LIMIT %(limit)s::int
+"""
+# The first of one share, queue and priority. These may get slots although other jobs are far ahead of them.
+_FIRST_OF_SHARE = f"""
+    SELECT id FROM pgbus_blocked_executions
+    WHERE key = %(semaphore)s::text AND queue = %(queue)s::text AND priority = %(priority)s::smallint
+      AND {SHARE} = %(share)s::text AND {AWAITS_TURN}
+    ORDER BY id + 0
+    LIMIT %(limit)s::int
+"""
+# A job's constraints, which end with `}]`, with `Constraints.parked_in_outage` set.
+_PARKED_IN_OUTAGE = """CASE WHEN strpos(constraints::text, '"parked_in_outage": true') > 0 THEN constraints
+    ELSE (left(constraints::text, -2) || ', "parked_in_outage": true}]')::json END"""
+
+# Among the next jobs that wait for a slot, let those with this task and the breaker `key` wait for that breaker instead.
+# An ordered job must keep its place. `IS TRUE` hides a condition from the indexes, so that the jobs are read by id.
+AWAIT_BREAKER = Statement(
+    sql=f"""
+    UPDATE pgbus_blocked_executions
+    SET waits_for = 'breaker', key = %(key)s::text, semaphore = key, parked_at = statement_timestamp(), released = NULL,
+        constraints = {_PARKED_IN_OUTAGE}
+    WHERE id = ANY (ARRAY(
+        SELECT id FROM pgbus_blocked_executions
+        WHERE id = ANY (ARRAY({_FIRST_OF_KEY}) || ARRAY({_FIRST_OF_SHARE}))
+          AND (waits_for = 'semaphore' AND due_at IS NULL AND key = %(semaphore)s::text AND task = %(task)s::text) IS TRUE
+          AND {breaker_key("constraints")} = %(key)s::text AND NOT {is_ordered("constraints")}
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("blocked_executions",),
+)
+
+# Of these locked jobs, let those that need a slot wait for one. An ordered job has kept its slot.
+AWAIT_SLOTS = Statement(
+    sql="""
+    UPDATE pgbus_blocked_executions AS blocked
+    SET waits_for = 'semaphore', key = semaphore, due_at = NULL, parked_at = statement_timestamp()
+    WHERE id = ANY (%(ids)s::bigint[]) AND num_nonnulls(semaphore) = 1
+      AND NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = blocked.id OFFSET 0)
+    RETURNING id, key, delivery
+    """,
+    locks=("blocked_executions",),
+    again=("blocked_executions",),
 )
 
 # Deletes the rows that the query `mine` has locked. `seconds` is NULL for a breaker that was not open.

@@ -6,6 +6,9 @@ parked job serves as the timer: it is due when the wait ends, which makes a work
 that has failed least to its queue. The first job that is claimed then is the probe. It holds up other probes for
 `at_most` seconds, even while it is parked for a token of its task's rate limit.
 
+The jobs that wait for a concurrency slot would each have to get one, only to be parked for the breaker at their claim. So
+they change their wait directly, a page at a time, and change it back when the breaker closes.
+
 A breaker's row stores one time, and `State.next_in` is the seconds from now until then. So saving 0 records the present
 moment, and a later read gives minus the seconds since.
 """
@@ -13,18 +16,21 @@ moment, and a later read gives minus the seconds since.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from functools import partial
-from typing import Any, Final
+from itertools import islice
+from typing import Any, Final, NamedTuple
 
 from django_pgbus import signals
+from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.limits.breakers import sql
 from django_pgbus.limits.breakers.policy import FIRST_WAIT_SECONDS, BoundBreaker, CircuitBreaker
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.storage.jobs import blocked_executions, constraints
 from django_pgbus.storage.jobs.outcomes import ReadyRow
+from django_pgbus.storage.postgres.after_commit import collect
 from django_pgbus.storage.postgres.idle_transactions import atomically
 from django_pgbus.storage.postgres.keys import stored
 from django_pgbus.storage.queues import wake
@@ -33,8 +39,20 @@ from django_pgbus.tasks.rules import as_declared_now
 
 WAITS_FOR: Final = BoundBreaker.waits_for
 OFFER_SECONDS: Final = 3.0  # If no worker has claimed a probe by then, more jobs are offered.
-JOBS_PER_RELEASE: Final = 1000
+JOBS_PER_PAGE: Final = 1000
+MAX_PAGES_PER_CLAIM: Final = 10
 CANDIDATES: Final = 100  # The probe is chosen among this many jobs at each end of a queue's parked jobs.
+
+
+class Line(NamedTuple):
+    """Where a job that has met an open breaker had waited for its slot."""
+
+    key: str  # the breaker's
+    task: str  # Only this task's jobs follow, because a deploy may have removed the breaker from another.
+    semaphore: str
+    share: str
+    queue: str
+    priority: int
 
 
 @dataclass(slots=True)
@@ -269,21 +287,46 @@ def _requeue_jobs_awaiting_tokens(key: str, candidate_constraints: str | None) -
     if (rate := constraints.parse_or_empty(candidate_constraints).get(BoundRate)) is None:
         return []
     ids = []
-    for job in sql.LOCK_PACED.rows(key=rate.key, limit=JOBS_PER_RELEASE):
+    for job in sql.LOCK_PACED.rows(key=rate.key, limit=JOBS_PER_PAGE):
         bound = constraints.parse_or_empty(job.constraints).get(BoundBreaker)
         if bound and bound.key == key:  # Jobs with another breaker, or with none, can share the rate limit.
             ids.append(job.id)
     return blocked_executions.move_to_queues(ids)
 
 
+def park_followers_after_commit(parked: Mapping[Delivery, BoundBreaker]) -> None:
+    """Let the jobs that wait for a slot behind these ones follow them to their open breakers."""
+    lines = (
+        Line(bound.key, job.task, limit.key, limit.share, job.queue, job.priority)
+        for job, bound in parked.items()
+        if (limit := constraints.parse_or_empty(job.constraints).get(BoundLimit)) and not limit.ordered
+    )
+    collect(park_followers, lines)
+
+
+def park_followers(lines: Collection[Line]) -> None:
+    """
+    Park a page of each line for its breaker. Call `advance()` afterwards, because the breaker may have closed meanwhile.
+
+    Locks: blocked_executions (skipping).
+    """
+    for line in islice(lines, MAX_PAGES_PER_CLAIM):
+        sql.AWAIT_BREAKER.execute(**line._asdict(), limit=JOBS_PER_PAGE)
+
+
 def _release(key: str) -> list[ReadyRow]:
     """
-    Promote the next jobs of a closed breaker.
+    Promote the next jobs of a closed breaker. Those that need a slot wait for one instead, and so keep their order.
 
     If more may be left, make one job of each queue due. A worker of that queue then calls `advance()`, which continues here.
     """
-    rows = blocked_executions.move_to_queues(blocked_executions.lock_parked(WAITS_FOR, key, JOBS_PER_RELEASE))
-    if len(rows) == JOBS_PER_RELEASE:
+    ids = blocked_executions.lock_parked(WAITS_FOR, key, JOBS_PER_PAGE)
+    awaiting_slots = {job.id: job for job in sql.AWAIT_SLOTS.rows(ids=ids)} if ids else {}
+    blocked_executions.give_way_after_commit(awaiting_slots.values())
+    blocked_executions.promote_after_commit((BoundLimit.waits_for, job.key) for job in awaiting_slots.values())
+
+    rows = blocked_executions.move_to_queues([id for id in ids if id not in awaiting_slots])
+    if len(ids) == JOBS_PER_PAGE:
         blocked_executions.set_due(WAITS_FOR, [job.id for job in _lock_candidates(key)], seconds=0.0)
     return rows
 

@@ -819,7 +819,7 @@ def test_the_test_helpers_leave_a_job_parked_if_its_probes_keep_failing(is_workf
 
 
 def test_a_backlog_is_released_in_steps_that_a_burst_completes(monkeypatch, sent):
-    monkeypatch.setattr(state, "JOBS_PER_RELEASE", 2)
+    monkeypatch.setattr(state, "JOBS_PER_PAGE", 2)
     outage(names="1234567")
     errors.clear()
     assert stats.stopped_keys(None, 10)[0].resume()
