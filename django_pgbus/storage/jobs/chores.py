@@ -1,7 +1,7 @@
 """
 Work out the chores of a job's ending: what must be done besides moving its row.
 
-Whoever stores an outcome asks here. Without a chore, one statement is enough. A hand-over applies if it can do them all.
+Whoever stores an outcome asks here. Without a chore, one statement is enough. A handover applies if it can do them all.
 An outcome may be written late only if no other job waits for one of them.
 """
 
