@@ -186,18 +186,18 @@ LOCK_PACED = Statement(
     locks=("blocked_executions",),
 )
 
-# The first jobs that wait for a slot of the key `semaphore`, whatever their shares.
+# The first jobs that wait for a slot of the key `line.semaphore`, whatever their shares.
 _FIRST_OF_KEY = """
     SELECT id FROM pgbus_blocked_executions
-    WHERE waits_for = 'semaphore' AND key = %(semaphore)s::text AND due_at IS NULL
+    WHERE waits_for = 'semaphore' AND key = line.semaphore AND due_at IS NULL
     ORDER BY due_at, priority DESC, id
     LIMIT %(limit)s::int
 """
 # The first of one share, queue and priority. These may get slots although other jobs are far ahead of them.
 _FIRST_OF_SHARE = f"""
     SELECT id FROM pgbus_blocked_executions
-    WHERE key = %(semaphore)s::text AND queue = %(queue)s::text AND priority = %(priority)s::smallint
-      AND {SHARE} = %(share)s::text AND {AWAITS_TURN}
+    WHERE key = line.semaphore AND queue = line.queue AND priority = line.priority
+      AND {SHARE} = line.share AND {AWAITS_TURN}
     ORDER BY id + 0
     LIMIT %(limit)s::int
 """
@@ -205,19 +205,25 @@ _FIRST_OF_SHARE = f"""
 _PARKED_IN_OUTAGE = """CASE WHEN strpos(constraints::text, '"parked_in_outage": true') > 0 THEN constraints
     ELSE (left(constraints::text, -2) || ', "parked_in_outage": true}]')::json END"""
 
-# Among the next jobs that wait for a slot, let those with this task and the breaker `key` wait for that breaker instead.
-# An ordered job must keep its place. `IS TRUE` hides a condition from the indexes, so that the jobs are read by id.
+# Among the next jobs of each `state.Line`, let those with its task and breaker wait for that breaker instead of a slot.
+# An ordered job must keep its place. `IS TRUE` hides the conditions from the indexes, so that the jobs are read by id.
 AWAIT_BREAKER = Statement(
     sql=f"""
     UPDATE pgbus_blocked_executions
-    SET waits_for = 'breaker', key = %(key)s::text, semaphore = key, parked_at = statement_timestamp(), released = NULL,
-        constraints = {_PARKED_IN_OUTAGE}
+    SET waits_for = 'breaker', key = {breaker_key("constraints")}, semaphore = key, released = NULL,
+        parked_at = statement_timestamp(), constraints = {_PARKED_IN_OUTAGE}
     WHERE id = ANY (ARRAY(
-        SELECT id FROM pgbus_blocked_executions
-        WHERE id = ANY (ARRAY({_FIRST_OF_KEY}) || ARRAY({_FIRST_OF_SHARE}))
-          AND (waits_for = 'semaphore' AND due_at IS NULL AND key = %(semaphore)s::text AND task = %(task)s::text) IS TRUE
-          AND {breaker_key("constraints")} = %(key)s::text AND NOT {is_ordered("constraints")}
-        FOR UPDATE SKIP LOCKED
+        SELECT follower.id
+        FROM unnest(%(breakers)s::text[], %(tasks)s::text[], %(semaphores)s::text[], %(shares)s::text[],
+                    %(queues)s::text[], %(priorities)s::smallint[])
+             AS line (breaker, task, semaphore, share, queue, priority)
+        CROSS JOIN LATERAL (
+            SELECT id FROM pgbus_blocked_executions
+            WHERE id = ANY (ARRAY({_FIRST_OF_KEY}) || ARRAY({_FIRST_OF_SHARE}))
+              AND (waits_for = 'semaphore' AND due_at IS NULL AND key = line.semaphore AND task = line.task) IS TRUE
+              AND {breaker_key("constraints")} = line.breaker AND NOT {is_ordered("constraints")}
+            FOR UPDATE SKIP LOCKED
+        ) AS follower
     ))
     """,
     locks=("blocked_executions",),

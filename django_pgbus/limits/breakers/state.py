@@ -16,11 +16,11 @@ moment, and a later read gives minus the seconds since.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from functools import partial
-from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from django_pgbus import signals
@@ -40,14 +40,14 @@ from django_pgbus.tasks.rules import as_declared_now
 WAITS_FOR: Final = BoundBreaker.waits_for
 OFFER_SECONDS: Final = 3.0  # If no worker has claimed a probe by then, more jobs are offered.
 JOBS_PER_PAGE: Final = 1000
-MAX_PAGES_PER_CLAIM: Final = 10
+MAX_FOLLOWERS: Final = 10_000  # The pages of many lines are shortened to this total.
 CANDIDATES: Final = 100  # The probe is chosen among this many jobs at each end of a queue's parked jobs.
 
 
 class Line(NamedTuple):
     """Where a job that has met an open breaker had waited for its slot."""
 
-    key: str  # the breaker's
+    breaker: str
     task: str  # Only this task's jobs follow, because a deploy may have removed the breaker from another.
     semaphore: str
     share: str
@@ -310,8 +310,16 @@ def park_followers(lines: Collection[Line]) -> None:
 
     Locks: blocked_executions (skipping).
     """
-    for line in islice(lines, MAX_PAGES_PER_CLAIM):
-        sql.AWAIT_BREAKER.execute(**line._asdict(), limit=JOBS_PER_PAGE)
+    breakers, tasks, semaphores, shares, queues, priorities = map(list, zip(*lines, strict=True))
+    sql.AWAIT_BREAKER.execute(
+        breakers=breakers,
+        tasks=tasks,
+        semaphores=semaphores,
+        shares=shares,
+        queues=queues,
+        priorities=priorities,
+        limit=min(JOBS_PER_PAGE, math.ceil(MAX_FOLLOWERS / len(lines))),
+    )
 
 
 def _release(key: str) -> list[ReadyRow]:

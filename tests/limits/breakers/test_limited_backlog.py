@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from django.db import connection
+from django.db.models.functions import Now
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import TryLater, circuit_breaker, enqueue_many, limits_concurrency, set_concurrency_limit, task
@@ -11,9 +14,12 @@ from django_pgbus.limits.breakers import hooks, state
 from django_pgbus.limits.breakers.models import Breaker
 from django_pgbus.models import Archived, BlockedExecution, Message, Slot
 from django_pgbus.storage.jobs import constraints
+from django_pgbus.storage.jobs.claim import pick_up
+from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
 from tests.support.constrained import as_first_worker_without
+from tests.support.queueing import claim
 from tests.support.running import run_burst
 from tests.support.sessions import sessions
 
@@ -54,6 +60,13 @@ def send_in_turn(service, customer, number):
     call(service, number)
 
 
+@limits_concurrency(to=1, key=lambda customer: f"customer-{customer}")
+@breaker
+@task
+def send_for_customer(service, customer, number):
+    call(service, number)
+
+
 @pytest.fixture(autouse=True)
 def _outage():
     for memory in (DOWN, SENT, hooks._last_seen_by_key, hooks._needs_reset_by_key):
@@ -86,6 +99,13 @@ def test_an_outage_costs_no_statement_for_each_parked_job(what, customer):
     jobs = list(BlockedExecution.objects.extra(select={"text": "constraints::text"}))
     assert len(jobs) == 300
     assert all(constraints.read(job.text).parked_in_outage and job.attempts == 0 for job in jobs)
+
+
+def test_the_backlogs_of_many_keys_follow_together():
+    enqueue(send_for_customer, range(300), customer=lambda number: number % 30)
+    Breaker.objects.create(key="down", opened_at=Now(), next_at=Now() + timedelta(hours=1))
+    pick_up(claim(worker=UNREGISTERED_WORKER))
+    assert (waits(), Message.objects.count()) == ({("breaker", "down")}, 0)
 
 
 def test_a_share_behind_a_long_backlog_follows_too(monkeypatch):
