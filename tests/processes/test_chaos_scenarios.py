@@ -40,8 +40,9 @@ def test_limits_hold_and_are_used_on_busy_workers():
     assert result["faults"]["kill_child"] > 0
     assert result["workload"]["backlog"]["runs"] > 0
     assert result["workload"]["computing"]["runs"] > 0
-    assert result["seen"]["limits that were reached"] == 3
+    assert result["seen"]["limits that were reached"] == 4
     assert result["seen"]["shares that reached their cap"] > 0
+    assert result["seen"]["waits for a breaker"] > 0
     assert result["workload"]["events"]["published"] > 0
     assert result["seen"]["use of rate_busy"]["allowed"] >= 100
     assert result["seen"]["use of slots"]["seconds"] >= 10

@@ -6,7 +6,7 @@ import pytest
 
 from tools.chaos.deploys.changes import NEW, OLD, Code, Subject
 from tools.chaos.deploys.checks import Checker
-from tools.chaos.deploys.plan import Plan
+from tools.chaos.deploys.plan import Plan, draw
 from tools.chaos.deploys.records import Records, Run, Sent, Shift, Step
 
 LOWERED_CAP = Subject("limit", "alter_shares", Code(limit=2, each=2), Code(limit=2, each=1))
@@ -44,3 +44,14 @@ def test_only_older_code_may_give_a_share_more_than_its_lowered_cap(second, expe
 def test_older_code_is_no_excuse_for_exceeding_the_limit_itself():
     jobs = [job(number, began=20 + number / 10, sender=OLD, sent=20, share=number) for number in (3, 4, 5)]
     assert len(excesses(*jobs)) == 1
+
+
+@pytest.mark.parametrize(("shares", "expected"), [((1, 2), 0), ((1, 1), 1), ((1, 2, 3), 1)])
+def test_nothing_excuses_an_excess_on_the_key_with_a_breaker_and_two_tasks(shares, expected):
+    sent = [Sent("vendor_keep", number, None, OLD, str(number), 1, 1) for number in range(len(shares))]
+    runs = [
+        Run("vendor_keep", number, 1, (OLD, NEW)[number % 2], None, 2, 2 + number, 9, False, share)
+        for number, share in enumerate(shares)
+    ]
+    shifts = [Shift(OLD, True, began=0), Shift(NEW, True, began=0)]
+    assert len(Checker(draw(1), Records([Step("begin", 0, 0, {})], shifts, sent, runs)).over_the_limit()) == expected

@@ -22,6 +22,7 @@ def violations(plan, folder, **options):
         found = deploy.run()
     assert {run.release for run in deploy.records.runs} >= {OLD, plan.final}
     assert {run.subject for run in deploy.records.runs} >= {one.name for one in plan.subjects if one.code(plan.final)}
+    assert any(run.failed for run in deploy.records.runs if run.subject == "vendor_keep")
     return {check: lines for check, lines in found.items() if lines}
 
 

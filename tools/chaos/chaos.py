@@ -55,6 +55,7 @@ class Plan:
     kinds: tuple[str, ...] = DEFAULT_KINDS
     faults: tuple[str, ...] | None = None  # all
     pool: str = "thread"  # the workers' --pool
+    beside: str | None = None  # the release of django-pgbus that one worker runs
     every: float = 2.5  # seconds between two faults
     producers: int = 4
     stream_producers: int = 2
@@ -95,7 +96,8 @@ class Chaos:
         self.plan = plan
         self.server = server
         apps = [*APPS, schedules.APP] if "schedules" in plan.kinds else APPS
-        self.fleet = Fleet(start, server, folder, {"TOTALS_TAKE": plan.totals_take, "INSTALLED_APPS": apps}, plan.pool)
+        settings = {"TOTALS_TAKE": plan.totals_take, "INSTALLED_APPS": apps}
+        self.fleet = Fleet(start, server, folder, settings, plan.pool, plan.beside)
         self.faults = Faults(self.fleet, server, plan.seed, plan.faults)
         self.found = Found(settings={**asdict(plan), "lease": LEASE})
         self.starved: list[float] = []

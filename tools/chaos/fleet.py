@@ -2,11 +2,12 @@
 The three workers of a run.
 
 `direct` and `skewed` connect through a Unix socket, and `proxied` through the proxy on the loopback interface. The clock
-of `skewed` is ten minutes ahead or behind.
+of `skewed` is ten minutes ahead or behind. With `--beside`, `direct` runs a released version of django-pgbus.
 """
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 from collections.abc import Callable
@@ -14,9 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from tests.processes.support.harness import RunWorker
+from tests.processes.support.harness import ROOT, RunWorker
 from tests.processes.support.server import Server
 from tests.settings import WORKER_APPS
+from tests.support.previous_release import unpack
 from tools.chaos import clocks
 from tools.chaos.pools import Pools
 from tools.chaos.proxy import HOST, Proxy
@@ -40,6 +42,7 @@ class Member:
     proxied: bool = False
     skew: int = 0  # seconds that its clock is ahead
     version: str = "both"  # of the code: `before` does not know a new task, `after` has lost an old one
+    package: Path = ROOT  # the folder that contains its django_pgbus
     runworker: RunWorker | None = None
 
     @property
@@ -62,6 +65,7 @@ class Fleet:
         folder: Path,
         settings: dict[str, Any] | None = None,
         pool: str = "thread",
+        beside: str | None = None,
     ) -> None:
         self.pool, self.pools = pool, Pools(self.children)
         self._start = start
@@ -70,7 +74,7 @@ class Fleet:
         self.proxy = Proxy(int(self._dsn["port"]))
         self.library = clocks.library(folder)
         self.members = [
-            Member("direct"),
+            Member("direct", package=unpack(beside, folder / beside) if beside else ROOT),
             Member("proxied", proxied=True),
             Member("skewed", skew=SKEW if self.library else 0),
         ]
@@ -83,6 +87,7 @@ class Fleet:
             "NOTES": self._dsn,
             "CHAOS_VERSION": member.version,
         } | self._settings
+        path = {"PYTHONPATH": os.pathsep.join([str(member.package), str(ROOT)])}
         member.runworker = self._start(
             *OPTIONS,
             f"--pool={self.pool}",
@@ -91,7 +96,7 @@ class Fleet:
             settings=settings,
             sweep_every=SWEEPS,
             database_more=there,
-            environment=clocks.environment(self.library, member.skew),
+            environment=clocks.environment(self.library, member.skew) | path,
         )
 
     def replace_host(self, member: Member) -> None:

@@ -62,7 +62,7 @@ KINDS: Final[dict[str, int]] = {
 }
 DEFAULT_KINDS: Final = tuple(KINDS)
 # These would crowd out the other kinds, so only the `limits` scenario and `--kinds` select them.
-KINDS.update(saturating=10, backlog=2, computing=2)
+KINDS.update(saturating=10, backlog=2, computing=2, vendor=4)
 BACKLOG_JOBS: Final = 400  # of 0.3 s each, which keep all threads busy for five seconds
 BACKLOG_EVERY: Final = 15.0  # seconds
 DEBOUNCE_KEYS: Final = 2  # few, so that calls are merged and producers contend for a key
@@ -158,6 +158,13 @@ class Producer(Sender):
         else:
             for arguments in calls:
                 self._send("shares", tasks.shared, *arguments)
+
+    def send_vendor(self) -> None:
+        """Enqueue jobs of two tasks that have the same limit with shares, and the same breaker."""
+        with transaction.atomic():
+            for _ in range(self.random.randint(4, 12)):
+                task = self.random.choice((tasks.push, tasks.pull))
+                self._send("vendor", task, self.random.choice(CUSTOMERS), self._seconds(0.0, 0.1))
 
     def send_bulk(self) -> None:
         """Enqueue limited and unique jobs with `enqueue_many()`, in a batch or without one."""

@@ -203,6 +203,8 @@ class Records:
             "repeated runs": len(self.runs) - len({run.id for run in self.runs}),
             "limits that were reached": self.full,
             "shares that reached their cap": self.full_shares,
+            "waits for a breaker": sum(before.reason == "breaker" for before, _ in steps),
+            "vendor's runs on --beside": sum(run.kind == "vendor_released" for run in self.runs),
             "batches": self.of_batches,
             "rolled back": len(self.undone),
             "cancelled while waiting": sum(

@@ -43,7 +43,7 @@ SCENARIOS: dict[str, dict[str, Any]] = {
     # All jobs share one queue and priority. Faults are rare, so that the checks in usage.py judge most of the time.
     "limits": {
         "minutes": 1.0,
-        "kinds": ("saturating", "backlog", "computing", "shares", "events"),
+        "kinds": ("saturating", "backlog", "computing", "shares", "vendor", "events"),
         "only": ("kill_child",) * 3 + ("kill_worker",),
         "every": 8.0,
         "producers": 1,
@@ -89,6 +89,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--without", type=names, metavar="FAULT,...", default=(), help="all faults but these")
     parser.add_argument("--kinds", type=names, metavar="KIND,...", help="send only these kinds of work")
     parser.add_argument("--pool", choices=["thread", "process"], default="thread", help="where the sync jobs run")
+    parser.add_argument("--beside", metavar="VERSION", help="one worker runs this release of django-pgbus")
     parser.add_argument("--every", type=float, default=2.5, help="seconds between two faults")
     parser.add_argument("--pace", type=float, default=0.08, help="seconds between two transactions of a producer")
     parser.add_argument("--producers", type=int, default=4)
@@ -109,6 +110,7 @@ def main(arguments: list[str] | None = None) -> int:
 
     django.setup()
 
+    from tests.compatibility.database import RELEASES
     from tools.chaos import deploys
     from tools.chaos.chaos import WHOLE_DECK_FROM, Chaos, Plan
     from tools.chaos.faults import FAULTS
@@ -118,6 +120,8 @@ def main(arguments: list[str] | None = None) -> int:
     for given, known in ((options.only or (), FAULTS), (options.without, FAULTS), (options.kinds or (), KINDS)):
         if unknown := set(given) - known.keys():
             parser.error(f"unknown: {', '.join(sorted(unknown))}; known are {', '.join(known)}")
+    if options.beside not in {None, *RELEASES}:
+        parser.error(f"--beside must be one of {', '.join(RELEASES)}, got {options.beside}.")
     faults = tuple(name for name in options.only or FAULTS if name not in options.without)
     plan = Plan(
         seconds=options.minutes * 60,
@@ -125,6 +129,7 @@ def main(arguments: list[str] | None = None) -> int:
         kinds=DEFAULT_KINDS if options.kinds is None else options.kinds,
         faults=faults,
         pool=options.pool,
+        beside=options.beside,
         every=options.every,
         pace=options.pace,
         producers=options.producers,
@@ -138,7 +143,7 @@ def main(arguments: list[str] | None = None) -> int:
     if (count := options.deploys) is None:
         is_narrowed = selected.scenario != "default" or options.only or options.kinds
         count = 0 if is_narrowed or plan.seconds < WHOLE_DECK_FROM else DEPLOYS
-    deploys.run(found, range(plan.seed, plan.seed + count), logs=options.logs)
+    deploys.run(found, range(plan.seed, plan.seed + count), logs=options.logs, beside=options.beside)
     tell(found)
     if options.json:
         print(json.dumps(as_json(found), default=str))

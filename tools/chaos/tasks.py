@@ -12,19 +12,22 @@ import random
 import signal
 import time
 import uuid
+from pathlib import Path
 from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.db import connection
 
-from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
+import django_pgbus
+from django_pgbus import Snooze, TryLater, circuit_breaker, ensures_uniqueness, limits_concurrency, task
 from tools.chaos.recording import note
 from tools.chaos.tables import BEGAN, ENDED
 
 MOST: Final = 40  # attempts of what must not become a dead letter: the kills are many
 FEW: Final = 3  # attempts of what must
 EACH: Final = 2  # slots of a share
+IS_RELEASED: Final = Path(django_pgbus.__file__).resolve().parents[1] != Path(__file__).resolve().parents[2]  # --beside
 
 
 class Expected(Exception):
@@ -166,6 +169,30 @@ def three(context: Any, limited: str, seconds: float) -> None:
 @task(takes_context=True, backoff=soon, max_attempts=MOST)
 def shared(context: Any, customer: str, seconds: float) -> None:
     _run("shares", context, seconds, "limit-shares", 3, share=customer)
+
+
+def _call_vendor(context: Any, customer: str, seconds: float) -> None:
+    """Open the breaker now and then, but so briefly that most jobs find it closed."""
+    run = Run("vendor_released" if IS_RELEASED else "vendor", context, "limit-vendor", 3, None, customer).begin()
+    _sleep(seconds)
+    if random.random() < 0.02:
+        run.end("refused")
+        raise TryLater(0.3)
+    run.end()
+
+
+@circuit_breaker(key="vendor", on=ConnectionError)
+@limits_concurrency(to=3, key="limit-vendor", share_by=lambda customer: customer, each=EACH)
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def push(context: Any, customer: str, seconds: float) -> None:
+    _call_vendor(context, customer, seconds)
+
+
+@circuit_breaker(key="vendor", on=ConnectionError)
+@limits_concurrency(to=3, key="limit-vendor", share_by=lambda customer: customer, each=EACH)
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def pull(context: Any, customer: str, seconds: float) -> None:
+    _call_vendor(context, customer, seconds)
 
 
 @ensures_uniqueness(key=lambda only, *args: only, on_conflict="discard")

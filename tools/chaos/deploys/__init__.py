@@ -16,7 +16,7 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tools.chaos.run import SERVER, as_json, tell
+from tools.chaos.run import ROOT, SERVER, as_json, tell
 
 if TYPE_CHECKING:
     from tools.chaos.chaos import Found
@@ -29,6 +29,7 @@ def main(arguments: list[str] | None = None) -> int:
     add("--seed", type=int, default=1, help="the seed of the first deploy")
     add("--deploys", type=int, default=5, help="how many deploys to run, with consecutive seeds")
     add("--no-faults", action="store_true", help="kill no process, and do not restart PostgreSQL")
+    add("--beside", metavar="VERSION", help="the project's old release runs this release of django-pgbus")
     add("--patience", type=float, default=90.0, help="seconds to wait when nothing makes progress")
     add("--logs", type=Path, help="keep the generated code and the logs in this folder")
     add("--json", action="store_true", help="print the result as one JSON object on the last line")
@@ -43,8 +44,11 @@ def main(arguments: list[str] | None = None) -> int:
 
     django.setup()
 
+    from tests.compatibility.database import RELEASES
     from tools.chaos.chaos import Found
 
+    if options.beside not in {None, *RELEASES}:
+        parser.error(f"--beside must be one of {', '.join(RELEASES)}, got {options.beside}.")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the workers on SIGTERM too, as on Ctrl-C.
     found = Found(settings=vars(options))
     run(
@@ -53,6 +57,7 @@ def main(arguments: list[str] | None = None) -> int:
         logs=options.logs,
         faults=not options.no_faults,
         patience=options.patience,
+        beside=options.beside,
     )
     tell(found)
     if options.json:
@@ -67,9 +72,11 @@ def run(
     logs: Path | None,
     faults: bool = True,
     patience: float = 90.0,
+    beside: str | None = None,
 ) -> None:
     """Run the deploy of each seed on a new PostgreSQL server, and add the results to `found`."""
     from tests.processes.support.server import SETTINGS, Server
+    from tests.support.previous_release import unpack
     from tools.chaos.deploys.plan import FAULTS, draw
     from tools.chaos.deploys.scenario import Deploy
 
@@ -86,7 +93,8 @@ def run(
                 (parent := (logs or Path(temporary)).resolve()).mkdir(parents=True, exist_ok=True)
                 folder = Path(tempfile.mkdtemp(prefix=f"deploy-{seed}-", dir=parent))
                 database = {key: server.settings[key] for key in ("NAME", "HOST", "PORT", "USER", "PASSWORD")}
-                deploy = Deploy(plan, folder, database, patience=patience, restart=restart)
+                old_package = unpack(beside, folder / beside) if beside else ROOT
+                deploy = Deploy(plan, folder, database, patience=patience, restart=restart, old_package=old_package)
                 for check, lines in deploy.run().items():
                     found.wrong.setdefault(f"deploy-{check}", []).extend(f"seed {seed}: {line}" for line in lines)
         finally:
@@ -94,6 +102,10 @@ def run(
         found.faults = dict(Counter(found.faults) + Counter(f"deploy_{step}" for step in plan.steps if step in FAULTS))
         runs = Counter(f"runs on {run.release}" for run in deploy.records.runs)
         found.workload[f"deploy {seed}"] = {"sent": len(deploy.records.sent), **runs, "dead": len(deploy.records.dead)}
+        calls = (run for run in deploy.records.runs if run.subject == "vendor_keep")
+        found.workload[f"vendor {seed}"] = dict(
+            Counter("refused" if run.failed else f"runs on {run.release}" for run in calls)
+        )
         found.seen[f"steps of deploy {seed}"] = ", ".join(
             f"{step.name} at {step.began - deploy.records.steps[0].began:.0f} s" for step in deploy.records.steps
         )

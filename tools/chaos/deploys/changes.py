@@ -2,7 +2,8 @@
 Draw what a deploy changes. One deploy adds, removes, renames and alters a declaration of every kind.
 
 The kinds are tasks, handlers, consumer groups, schedules, concurrency limits, ordered limits, rate limits and breakers.
-It also adds, alters and removes the shares of a task's limit and of a handler's.
+It also adds, alters and removes the shares of a task's limit and of a handler's. The kind `vendor` does not change:
+it is two tasks on one key, with shares and a breaker that opens only briefly.
 """
 
 from __future__ import annotations
@@ -127,6 +128,7 @@ def _shares() -> Iterator[Subject]:
         yield Subject(kind, "add_shares", plain, shared)
         yield Subject(kind, "remove_shares", shared, plain)
         yield Subject(kind, "alter_shares", replace(plain, each=2), shared)
+    yield Subject("vendor", "keep", code := Code(limit=2, each=1, breaker=1, keyed=True), code)
 
 
 def _ordered(random: Random) -> Iterator[Subject]:

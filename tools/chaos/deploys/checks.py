@@ -270,7 +270,7 @@ class Checker:
         """A limit or a share's cap holds if all running workers of the queue declare one. The highest counts."""
         found = []
         for subject in self.plan.subjects:
-            runs = self.runs[subject.name] if subject.kind in {"limit", "ordered", "handler"} else []
+            runs = self.runs[subject.name] if subject.kind in {"limit", "ordered", "handler", "vendor"} else []
             for run in runs:
                 active = [other for other in runs if other.began <= run.began < other.ended]
                 if len(active) > (allowed := self._allowed(subject, "limit", active[0].began, run.began)):
@@ -327,6 +327,6 @@ class Checker:
             for key, opened_at in before.open_breakers.items():
                 subject = self.subjects[key.rpartition(".")[2].removesuffix("_2")]
                 is_declared = any(code and code.breaker for code in map(subject.code, running))
-                if is_declared and step.open_breakers.get(key) != opened_at:
+                if subject.kind == "breaker" and is_declared and step.open_breakers.get(key) != opened_at:
                     found.append(f"{key} closed between {before.name} and {step.name}")
         return found

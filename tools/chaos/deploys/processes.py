@@ -23,15 +23,15 @@ TIMEOUT: Final = 120.0  # seconds for a process to start or stop
 
 
 class Host:
-    """Starts the processes of one release."""
+    """Starts the processes of one release. `package` is the folder that contains their django_pgbus."""
 
-    def __init__(self, folder: Path, database: Mapping[str, Any]) -> None:
+    def __init__(self, folder: Path, database: Mapping[str, Any], package: Path = ROOT) -> None:
         self.folder = folder
         self.started: list[subprocess.Popen[str]] = []
         self.environment = {
             **os.environ,
             "DJANGO_SETTINGS_MODULE": "settings",
-            "PYTHONPATH": os.pathsep.join([str(folder), str(ROOT)]),
+            "PYTHONPATH": os.pathsep.join([str(folder), str(package)]),
             "DEPLOY_DATABASE": json.dumps(database),
             "DEPLOY_LEASE": str(LEASE),
         }

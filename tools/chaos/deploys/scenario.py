@@ -22,7 +22,7 @@ from tools.chaos.deploys.changes import CONTROL, NEW, OLD
 from tools.chaos.deploys.checks import Checker
 from tools.chaos.deploys.database import CREATE, HALTING, SKIP_SHORT_DELAYS, Database
 from tools.chaos.deploys.plan import Plan
-from tools.chaos.deploys.processes import Host, Web, Worker
+from tools.chaos.deploys.processes import ROOT, Host, Web, Worker
 from tools.chaos.deploys.records import Records, Run, Step
 
 STALL: Final = timedelta(minutes=50)  # Work must wait at least an hour for its code.
@@ -33,7 +33,8 @@ class Deploy:
     """
     One deploy in an empty database.
 
-    `patience` is how many seconds to wait while nothing makes progress. `restart` restarts PostgreSQL.
+    `patience` is how many seconds to wait while nothing makes progress. `restart` restarts PostgreSQL. The old
+    release runs the django_pgbus in `old_package`.
     """
 
     def __init__(
@@ -44,10 +45,12 @@ class Deploy:
         *,
         patience: float = 90.0,
         restart: Callable[[], None] | None = None,
+        old_package: Path = ROOT,
     ) -> None:
         self.plan, self.folder, self.patience, self._restart = plan, folder, patience, restart
         self.database = Database(database)
-        self.hosts = {release: Host(folder / release, database) for release in (OLD, NEW)}
+        self.hosts = {OLD: Host(folder / OLD, database, old_package), NEW: Host(folder / NEW, database)}
+        self._old_package = old_package
         self.workers: dict[str, Worker] = {}
         self.records = Records()
         self.random = Random(plan.seed)
@@ -75,6 +78,9 @@ class Deploy:
         self.database.rows(CREATE)
         (self.folder / "runs").touch()
         (self.folder / "outage").touch()
+        if self._old_package != ROOT:  # New processes may start before `migrate_new`, and need their schema.
+            with contextlib.closing(Host(self.folder / OLD, self.database.settings)) as host:
+                host.migrate()
         self.webs = {release: Web(host) for release, host in self.hosts.items()}
         self.web = self.webs[OLD]
         self.hosts[OLD].migrate()

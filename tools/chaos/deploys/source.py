@@ -17,6 +17,7 @@ from django_pgbus import recurring, subscribe, task
 from recording import run, share_of, wrapped
 """
 BURST: Final = 4  # jobs that are sent together, which is more than any limit allows
+VENDOR_BURST: Final = 10  # enough for a backlog
 
 
 def write(folder: Path, release: str, subjects: Iterable[Subject]) -> None:
@@ -29,6 +30,8 @@ def write(folder: Path, release: str, subjects: Iterable[Subject]) -> None:
             module, declare = DECLARATIONS.get(subject.kind, ("tasks", _task))
             function = subject.function(release)
             modules[module] += "\n\n" + declare(subject.name, function, code)
+            if subject.kind == "vendor":
+                modules[module] += "\n\n" + declare(subject.name, f"{function}_twin", code)
             modules[module] += f"\n\n{subject.name} = {function}\n" if code.alias else ""
         traffic += _traffic(subject, release)
     (folder / "shop").mkdir()
@@ -46,6 +49,8 @@ def _traffic(subject: Subject, release: str) -> list[dict[str, object]]:
         return [sent | {"way": "publish", "topic": topic, "repeats": repeats} for topic in TOPICS]
     if subject.kind == "group":
         return [sent | {"way": "append"}]
+    if subject.kind == "vendor":
+        return [sent | {"way": "alternate", "function": subject.function(release), "burst": VENDOR_BURST}]
     if subject.is_enqueued and subject.code(release):
         burst = BURST if subject.kind in {"limit", "ordered", "rate"} and not subject.paused else 1
         return [sent | {"way": "enqueue", "function": subject.function(release), "burst": burst}]

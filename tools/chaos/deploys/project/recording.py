@@ -7,7 +7,7 @@ from pathlib import Path
 
 from django.db import connection
 
-from django_pgbus import current_job
+from django_pgbus import TryLater, current_job
 
 RELEASE = Path(__file__).parent.name
 SHARED = Path(__file__).parents[1]
@@ -19,22 +19,26 @@ def run(subject, number, attempt, transactional, kind=None, argument=None):
     record["share"] = share_of(number)
     record["claimed"] = record["began"] = time.time()
     record["failed"] = kind == "breaker" and (SHARED / "outage").exists()
+    # In every other burst, the vendor refuses one call, which opens its breaker.
+    if kind == "vendor" and number % 40 == 6 and not (refusal := SHARED / f"refused-{number}").exists():
+        refusal.touch()
+        record["failed"] = True
     if kind == "rate":
         claimed = "SELECT extract(epoch FROM min(claimed_at))::float8 FROM pgbus_messages WHERE id = %s"
         record["claimed"] = execute(claimed, current_job().id)[0] or 0.0
-    if kind in {"limit", "ordered"}:
+    if kind in {"limit", "ordered", "vendor"}:
         time.sleep(HOLD_SECONDS)
     if transactional:
         execute("INSERT INTO deploy_effects VALUES (%s, %s) RETURNING 1", subject, number)
     with (SHARED / "runs").open("ab", buffering=0) as file:
         file.write(f"{json.dumps(record | {'ended': time.time()})}\n".encode())
     if record["failed"]:
-        raise ConnectionError("The service is down.")
+        raise TryLater(0.3) if kind == "vendor" else ConnectionError("The service is down.")
 
 
 def share_of(number):
-    """The first two jobs or events of a burst have one share, and the others one each."""
-    return max(number % 10, 1)
+    """The first two jobs or events of a burst have one share, and the next two one each. Any others join the first."""
+    return number % 10 if number % 10 in {2, 3} else 1
 
 
 def execute(statement, *values):

@@ -23,6 +23,10 @@ def enqueue(item, number):
     return getattr(import_module("shop.tasks"), item["function"]).enqueue(number).id
 
 
+def alternate(item, number):
+    return enqueue({"function": item["function"] + "_twin" * (number % 2)}, number)
+
+
 def publish(item, number):
     def once(number):
         event_id = uuid.uuid5(uuid.NAMESPACE_OID, f"{item['subject']} {number}")
@@ -43,7 +47,7 @@ def send(round_number, in_bursts):
     """Send something to each subject, and record it in the same transaction."""
     for item in TRAFFIC:
         first = round_number * PER_ROUND + (item["topic"] == "second")
-        way = {"enqueue": enqueue, "publish": publish, "append": append}[item["way"]]
+        way = {"enqueue": enqueue, "alternate": alternate, "publish": publish, "append": append}[item["way"]]
         try:
             with transaction.atomic():
                 for number in range(first, first + (item["burst"] if in_bursts else 1)):
