@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from datetime import timedelta
 
@@ -10,7 +11,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus import limits_concurrency, task
+from django_pgbus import limits_concurrency, set_concurrency_limit, task
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.observability import demand
@@ -79,6 +80,40 @@ def test_a_job_says_whether_its_share_is_at_its_cap(admin_client):
     for id, reason in {capped: at_cap, next_in_turn: job_status.PARKED_FOR_TURN}.items():
         assert page_of(admin_client, "blockedexecution", id).context["original"].standing.reason == reason
         assert pgbus_why(id).ahead is None
+
+
+@pytest.mark.parametrize("others", [1, 30])
+def test_a_job_at_its_cap_is_blocked_by_its_own_share_only(admin_client, others):
+    set_concurrency_limit("vendor", others + 2)
+    foreign = enqueue_for(*range(others))
+    *own, capped, next_in_turn = enqueue_for("acme", "acme", "acme", "initech")
+
+    assert document("show", capped)["blocked_by"] == own
+    assert foreign[0] in document("show", next_in_turn)["blocked_by"]
+
+    banner = "".join(page_of(admin_client, "blockedexecution", capped).context["pgbus_banner"])
+    assert [id for id in foreign + own if f"Job {id}<" in banner] == own
+    cells = {row["share"]: row["holder"] for row in listed(admin_client, "blockedexecution")["rows"]}
+    assert (cells["c-acme"]["name"], cells["c-acme"]["others"]) == (f"Job {own[0]}", "1")
+    assert cells["c-initech"]["name"] == f"Job {foreign[0]}"
+
+    answer = " ".join(pgbus_why(capped).answer)
+    assert [id for id in foreign + own if re.search(rf"job {id}\b", answer)] == own
+
+
+def test_a_job_says_when_higher_priorities_are_ahead():
+    *_, capped, waiter = enqueue_for("acme", "acme", "globex", "acme", "initech")
+
+    def told():
+        return [id for id in parked() if "higher priority" in document("show", id)["reason"]]
+
+    enqueue(call.using(priority=9, run_after=timedelta(hours=1)), "later")
+    assert told() == []
+    urgent = enqueue(call.using(priority=5), "urgent")
+    assert told() == [capped, waiter]
+    BlockedExecution.objects.filter(pk=urgent).update(queue="other")
+    pgbus("pause", "other")
+    assert told() == []
 
 
 def test_a_free_slot_that_only_the_cap_withholds_is_not_stuck(admin_client):
@@ -160,4 +195,5 @@ def test_keys_and_jobs_without_shares_cost_no_query():
     keys, jobs = concurrency_keys(), list(BlockedExecution.objects.all())
     with CaptureQueriesContext(connection) as queries:
         assert (shares.with_shares(keys), shares.caps_reached(jobs)) == (keys, {})
+        assert not shares.outranked_ids(jobs)
     assert len(queries) == 0

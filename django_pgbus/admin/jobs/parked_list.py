@@ -54,8 +54,13 @@ class ParkedList:
         }
         self.stuck = StuckLookup()
         self.held_keys = self._read_held_keys()
-        self.holder_ids = self._read_holder_ids()
-        self.holders = describe_holders(list(self.holder_ids.values()), stuck=self.stuck, now=snapshot)
+        self.capped_ids = shares.caps_reached(jobs).keys()
+        behind_slots = [
+            job for job in jobs if job.waits_for == "semaphore" and ("semaphore", job.key) in self.held_keys
+        ]
+        self.slot_holders = shares.blocking_holders(behind_slots, self.capped_ids)
+        self.holder_ids = self._choose_holder_ids()
+        self.holders = describe_holders(sorted(set(self.holder_ids.values())), stuck=self.stuck, now=snapshot)
 
     def _read_held_keys(self) -> dict[tuple[str, str], Any]:
         """
@@ -68,23 +73,17 @@ class ParkedList:
         rows = HELD_KEYS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
         return {(row.waits_for, row.key): row for row in rows}
 
-    def _read_holder_ids(self) -> dict[tuple[str, str], int]:
+    def _choose_holder_ids(self) -> dict[int, int]:
         """
-        Return, by (waits_for, key), the id of the job to show as the holder. Keys that a batch holds are left out.
+        Return the id of the job to show as the holder, by the id of the parked job. A batch is not such a holder.
 
-        A concurrency key can have several holders. The row names the first of `longest_first()`, as the Locks page
-        does.
+        A job can wait for several holders of slots. Its row names the first of `longest_first()`, as the Locks page does.
         """
-        holder_ids = {}
-        concurrency_keys = []
-        for held_key in self.held_keys.values():
-            if held_key.waits_for == "semaphore":
-                concurrency_keys.append(held_key.key)
-            elif not held_key.is_batch:
-                holder_ids["key", held_key.key] = held_key.id
-        if concurrency_keys:
-            for key, holders in concurrency_stats.slot_holders(concurrency_keys).items():
-                holder_ids["semaphore", key] = longest_first(holders, self.stuck)[0]
+        holder_ids = {id: longest_first(holders, self.stuck)[0] for id, holders in self.slot_holders.items() if holders}
+        for job in self.jobs:
+            held_key = self.held_keys.get((job.waits_for, job.key))
+            if held_key and job.waits_for == "key" and not held_key.is_batch:
+                holder_ids[job.id] = held_key.id
         return holder_ids
 
     def context(self, search: JobSearch, rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
@@ -148,13 +147,16 @@ class ParkedList:
                 "name": gettext("Batch %(id)s") % {"id": held_key.id},
                 "url": self.page.url_if_permitted(self.request, Batch, "change", held_key.id),
             }
-        holder_id = self.holder_ids.get((job.waits_for, job.key))
+        holder_id = self.holder_ids.get(job.id)
         if held_key is None or holder_id is None:
             return {"name": gettext("no holder")}
 
         cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": holder_id}}
-        if held_key.holders > 1:
-            cell["others"] = formatting.count(Count(held_key.holders - 1, more=held_key.holders == MAX_HOLDERS))
+        number, most = held_key.holders, MAX_HOLDERS
+        if job.id in self.capped_ids:
+            number, most = len(self.slot_holders[job.id]), concurrency_stats.MAX_HOLDERS
+        if number > 1:
+            cell["others"] = formatting.count(Count(number - 1, more=number == most))
         holder = self.holders.get(holder_id)
         if holder and (
             url := self.page.url_if_permitted(self.request, job_labels.MODELS[holder.job.place], "change", holder_id)
