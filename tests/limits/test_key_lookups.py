@@ -7,13 +7,16 @@ from datetime import timedelta
 import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import SynchronousOnlyOperation
+from django.db import transaction
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, concurrency, set_concurrency_limit, task, uniqueness
 from django_pgbus.concurrency import lookup
+from django_pgbus.storage.queues.message import Level
 from django_pgbus.storage.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import TenantAware
 from tests.support.factories import UniquenessKeyFactory
 from tests.support.queueing import COMMITTED, claim, claim_one, complete, dead_letter, fail, snooze
+from tests.support.sessions import execute
 from tests.support.terminal import document, pgbus
 
 pytestmark = COMMITTED
@@ -25,6 +28,10 @@ def unique(key): ...
 
 @task(limit=Limit(to=2, key=lambda key, text="": key))
 def limited(key, text=""): ...
+
+
+@task(limit=Limit(to=1, key="in-shares", share_by=lambda customer: customer))
+def in_shares(customer): ...
 
 
 @task(limit=Limit(to=1, key="in-order", ordered=True, on_dead_letter="halt"))
@@ -91,6 +98,52 @@ def test_holders_are_listed_before_the_parked_jobs_in_their_order(django_assert_
     assert async_to_sync(concurrency.ajobs)("a", limit=3) == found[:3]
     assert listed("a", limit=1) == [first]
     assert listed("unused") == []
+
+
+def test_jobs_with_shares_are_listed_in_the_order_in_which_they_run(settings):
+    settings.TASKS = {"default": settings.TASKS["default"] | {"QUEUES": []}}
+    for number, customer in enumerate("aaaaaabbbcddddde"):
+        in_shares.using(queue_name="other" if number % 3 else "default").enqueue(customer)
+    for customer in "aab":
+        in_shares.using(priority=5).enqueue(customer)
+
+    levels = [Level("default", 0), Level("default", 5), Level("other", 0)]
+    while remaining := listed("in-shares"):
+        for limit in range(1, len(remaining)):
+            assert listed("in-shares", limit=limit) == remaining[:limit]
+        complete(claim_one(levels=levels, worker=UNREGISTERED_WORKER))
+        assert listed("in-shares") == remaining[1:]
+
+
+@pytest.mark.parametrize("shares", [2, 5000])
+def test_listing_jobs_with_shares_does_not_read_the_backlog(shares):
+    for _ in range(2):
+        in_shares.enqueue("a")
+    columns = "queue, priority, task, backend, payload, enqueued_at, waits_for, key, semaphore"
+    execute(
+        f"""
+        INSERT INTO pgbus_blocked_executions (id, constraints, {columns})
+        SELECT id + n, regexp_replace(constraints::text, '(?<="share": ")\\w+', left(md5(mod(n, %s)::text), 16))::json,
+               {columns}
+        FROM pgbus_blocked_executions, generate_series(1, 10000) AS n
+        """,
+        [shares],
+    )
+    read = "SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class WHERE relname ~ '^pgbus_blocked'"
+    with transaction.atomic():
+        [(before,)] = execute(read)
+        assert len(listed("in-shares", limit=20)) == 20
+        [(after,)] = execute(read)
+    assert 20 < after - before < 200
+
+
+def test_a_tenant_finds_its_share_behind_a_backlog(select, monkeypatch):
+    monkeypatch.setattr(lookup, "MAX_JOBS", 2)
+    for _ in range(5):
+        in_shares.enqueue("a")
+    select("acme")
+    id = in_shares.enqueue("a").id
+    assert listed("in-shares", limit=2) == [id]
 
 
 def test_a_snoozed_job_is_listed():

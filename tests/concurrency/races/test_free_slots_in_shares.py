@@ -64,6 +64,19 @@ def test_a_job_of_a_full_share_is_parked_in_few_statements(atomic):
 
 
 @either_way
+def test_a_job_on_a_full_key_looks_up_no_holder(atomic):
+    def count_lookups():
+        execute("SELECT pg_stat_force_next_flush()")
+        return execute("SELECT idx_scan + seq_scan FROM pg_stat_user_tables WHERE relid = 'pgbus_messages'::regclass")
+
+    for customer in "abc":
+        send(customer, atomic)
+    before = count_lookups()
+    id = send("d", atomic)
+    assert (count_lookups(), parked()) == (before, [id])
+
+
+@either_way
 def test_a_new_job_does_not_overtake_a_parked_job_of_its_share(atomic):
     with skipping_promotion_check():
         first = enqueue(one_each, "a")
