@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import functools
 from datetime import UTC, datetime, timedelta
+from enum import Enum
 from unittest import mock
 from uuid import UUID
 
 import pytest
 from django.contrib.auth.models import Group
+from django.utils.functional import SimpleLazyObject
 
 import django_pgbus as pgbus
 from django_pgbus import InvalidHandler, InvalidKey, Limit, limits_concurrency, publish, subscribe, task, workflows
@@ -293,11 +295,54 @@ def with_any_share(): ...
 def failing(customer, pin): ...
 
 
-@pytest.mark.parametrize("value", [True, None, Group(pk=1), 1.5, (1, 2), "", "a\x00"], ids=repr)
-def test_an_invalid_share_is_refused_before_any_sql(value):
-    results.append(value)
+@limits_concurrency(to=1, share_by=lambda event: results.pop())
+@subscribe("shares.declared.any", max_attempts=1)
+def on_any_share(event): ...
+
+
+INVALID_SHARES = {repr(value): [value] for value in (True, None, Group(pk=1), 1.5, (1, 2), "", "a\x00")} | {
+    "lazy string": [SimpleLazyObject(lambda: "acme")],
+    "lazy integer": [SimpleLazyObject(lambda: 7)],
+    "huge integer": [10**5000],
+    "generator": [(name for name in ["acme"])],
+}
+
+
+@pytest.mark.parametrize("name", INVALID_SHARES)
+def test_an_invalid_share_is_refused_before_any_sql(name):
+    results[:] = INVALID_SHARES[name]
     with pytest.raises(InvalidKey, match="share_by"):  # This test has no access to the database.
         with_any_share.enqueue()
+
+
+@committed
+@pytest.mark.parametrize("name", INVALID_SHARES)
+def test_an_invalid_share_of_an_event_is_refused(name):
+    results[:] = INVALID_SHARES[name]
+    publish("shares.declared.any", {})
+    with pytest.raises(InvalidKey, match="share_by computed by"):
+        deliver_published()
+
+
+def test_a_lazy_key_is_refused_too():
+    lazy = task(limit=Limit(to=1, key=lambda customer: SimpleLazyObject(lambda: customer)))(call_vendor)
+    with pytest.raises(InvalidKey, match="got SimpleLazyObject"):
+        share_of(lazy, "acme")
+
+
+class Plan(str, Enum):  # noqa: UP042 - Unlike a StrEnum, this does not print as its value.
+    GOLD = "gold"
+
+
+@committed
+def test_a_member_of_an_enum_is_the_share_of_its_value():
+    results[:] = [Plan.GOLD, Plan.GOLD, "gold"]
+    assert share_of(with_any_share) == share_of(with_any_share)
+
+    pgbus.set_concurrency_limit(f"{__name__}.on_any_share", 0)
+    publish("shares.declared.any", {})
+    deliver_published()
+    assert shares_in(BlockedExecution) == ["gold"]
 
 
 def test_a_failing_share_by_is_named_and_its_secrets_are_masked():
@@ -331,6 +376,18 @@ def test_an_event_without_a_valid_share_fails_alone(payload):
 # --- declarations ---------------------------------------------------------------------------------------
 
 
+async def awaiting(customer):
+    return customer
+
+
+def yielding(customer):
+    yield customer
+
+
+async def awaiting_and_yielding(customer):
+    yield customer
+
+
 @pytest.mark.parametrize(
     ("options", "named"),
     [
@@ -343,6 +400,9 @@ def test_an_event_without_a_valid_share_fails_alone(payload):
         ({"each": True}, "each"),
         ({"each": 2, "share_by": None}, "each requires share_by"),
         ({"share_by": "customer"}, "share_by must be a function"),
+        ({"share_by": awaiting}, "share_by must return"),
+        ({"share_by": yielding}, "share_by must return"),
+        ({"share_by": awaiting_and_yielding}, "share_by must return"),
         ({"share_by": lambda customer, region: region}, "share_by function"),
     ],
 )

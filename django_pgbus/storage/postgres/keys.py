@@ -6,6 +6,8 @@ import hashlib
 import re
 from typing import Final
 
+from django.utils.functional import LazyObject
+
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidKey
 
@@ -18,7 +20,7 @@ _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
 def key_problem(key: object) -> str | None:
     """Return why a key is invalid, as the end of a sentence about the key, or None if it is valid."""
-    if not isinstance(key, str):
+    if not isinstance(key, str) or isinstance(key, LazyObject):  # A lazy object only claims to be a string.
         return f"must be a string, got {type(key).__name__}"
     if not key:
         return "is empty"
