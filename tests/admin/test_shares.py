@@ -1,4 +1,4 @@
-"""Operators see the shares of a limit and their cap, and a key that only the cap holds back is not stuck."""
+"""Operators see the shares of a limit and their cap, and a share that its own holders keep waiting is stuck."""
 
 from __future__ import annotations
 
@@ -119,6 +119,7 @@ def test_a_job_says_when_higher_priorities_are_ahead():
 def test_a_free_slot_that_only_the_cap_withholds_is_not_stuck(admin_client):
     enqueue_for("acme", "acme", "acme")
     wait_for_hours()
+    Slot.objects.filter(ordinal=2).update(taken_at=now())  # The share's backlog is old, but it moves.
     assert (Slot.objects.count(), len(parked())) == (2, 1)
 
     assert health.locks.stuck_keys() == []
@@ -126,6 +127,28 @@ def test_a_free_slot_that_only_the_cap_withholds_is_not_stuck(admin_client):
     assert document("locks")["concurrency"][0]["stuck_seconds"] is None
     assert not demand._count_startable_parked_jobs()
     assert PromotionSweep().sweep() == 0
+
+
+@pytest.mark.parametrize("others", [(), ("globex",), ("globex", "globex")])
+def test_a_key_is_stuck_if_a_share_at_its_cap_does_not_move(others):
+    enqueue_for("acme", "acme", "acme")
+    wait_for_hours()
+    enqueue_for(*others)
+    assert [(key.label, key.total) for key in health.locks.stuck_keys()] == [("vendor", 1)]
+
+
+def test_a_long_job_is_not_blamed_for_the_backlog_of_another_share():
+    *_, moving, _waiter = enqueue_for("acme", "acme", "globex", "globex")
+    wait_for_hours()
+    Slot.objects.filter(message_id=moving).update(taken_at=now())
+    assert health.locks.stuck_keys() == []
+
+
+def test_a_long_job_of_a_share_below_its_cap_does_not_make_a_moving_key_stuck():
+    long_job, *_ = enqueue_for("acme", "globex", "initech", "acme")
+    wait_for_hours()
+    Slot.objects.exclude(message_id=long_job).update(taken_at=now())
+    assert health.locks.stuck_keys() == []
 
 
 @pytest.mark.parametrize("has_free_slot", [False, True])

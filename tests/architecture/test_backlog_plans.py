@@ -174,8 +174,8 @@ def test_the_estimated_cost_of_a_promotion_does_not_grow_with_the_backlog(caller
     assert 2 * cost(THREE_KEYS) > cost(ONE_KEY)
 
 
-@pytest.mark.parametrize("waits_for", ["semaphore", "rate"])
-def test_a_job_that_gives_way_does_not_read_the_backlog(caller, waits_for):
+@pytest.mark.parametrize(("waits_for", "alias"), [("semaphore", "same_share"), ("rate", "other")])
+def test_a_job_that_gives_way_does_not_read_the_backlog(caller, waits_for, alias):
     def plan():
         with connection.connection.transaction(force_rollback=True):
             [(id,)] = execute(
@@ -186,7 +186,7 @@ def test_a_job_that_gives_way_does_not_read_the_backlog(caller, waits_for):
             return explained(FIND_GIVING_WAY.sql, {"ids": [id]}, analyze=True)
 
     caller.do(fill, "pgbus_blocked_executions", Shape(waits_for, (2, 2, 2)))
-    (scan,) = (node for node in caller.do(plan) if node.get("Alias") == "other")
+    (scan,) = (node for node in caller.do(plan) if node.get("Alias") == alias)
     assert 0 < scan["Actual Rows"] + scan.get("Rows Removed by Filter", 0) <= MAX_ROWS
 
 

@@ -2,8 +2,8 @@
 Describe the jobs that hold concurrency slots and uniqueness keys, and tell whether a key is stuck.
 
 Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
-A key is stuck if due jobs are parked for it, and no job has taken it for a long time. It is not if it has a free slot
-that only the cap of their shares keeps from them.
+A key is stuck if due jobs are parked for it, and no job has taken it for a long time. It is also stuck if the same
+jobs have kept one share at its cap that long, while jobs of that share wait.
 """
 
 from __future__ import annotations

@@ -6,9 +6,9 @@ its `due_at` is NULL, and `due_at, priority DESC, id` is the order in which a ke
 `OFFSET 0` keeps PostgreSQL from merging a subquery into the query around it, so that each row is looked up by its key.
 """
 
-from django_pgbus.limits.concurrency_stats_sql import keys_with_due_jobs, next_has_share
+from django_pgbus.limits.concurrency_stats_sql import keys_with_due_jobs
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import override
+from django_pgbus.storage.queues.fragments import first_jobs_of_share, next_has_share, share_of_holder
 
 # Returns one row for each of `keys` that is held, and each kind of key.
 # A concurrency key's `holders` are counted up to `limit`, and `ordered` says whether one of them is an ordered job.
@@ -59,7 +59,8 @@ def _wanted(waits_for: str) -> str:
     """
 
 
-# `held`: the keys that are held. `since` is when a job last took the key, or one of its slots.
+# `held`: the keys that are held. `since` is when a job last took the key, or one of its slots, and `oldest` is
+# when the longest holder did.
 #
 # To bound the work, this reads only the concurrency keys among the first `reach` slots, each with one `holder`, and the
 # uniqueness keys that the first `reach` parked jobs wait for. Both are read in the order of their index. A stuck key may lie
@@ -68,7 +69,7 @@ _FIRST_SLOTS = """
     SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
 """
 _HELD = f"""
-    SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
+    SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(taken_at) AS oldest, min(message_id) AS holder
     FROM (
         SELECT key, taken_at, message_id FROM first_slots
         UNION ALL
@@ -84,7 +85,7 @@ _HELD = f"""
     ) AS slot
     GROUP BY key
     UNION ALL
-    SELECT 'key', awaited.key, taken.created_at, NULL
+    SELECT 'key', awaited.key, taken.created_at, taken.created_at, NULL
     FROM (
         SELECT key
         FROM (
@@ -101,7 +102,7 @@ _HELD = f"""
 # `waiter` is the oldest of the 20 jobs that are next in turn, so that a long backlog is not read. `seconds` is how long
 # it has waited since the key was last taken.
 _BLOCKING = """
-    SELECT held.*, waiter.id AS waiter, waiter.task,
+    SELECT held.waits_for, held.key, held.holder, NULL::bigint AS slots_of_share, waiter.id AS waiter, waiter.task,
            extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
     FROM held
     CROSS JOIN LATERAL (
@@ -118,6 +119,36 @@ _BLOCKING = """
     ) AS waiter
     WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
       AND held.since < statement_timestamp() - %(age)s::interval
+"""
+
+# The other rows of `blocking`: the same for each share of a key, because the other shares may keep the key moving.
+# `slots_of_share` counts the slots that the share has held for `age`. The array hides the number of keys from the
+# planner, whose estimate would otherwise turn on JIT compilation.
+_BLOCKING_IN_SHARE = f"""
+    SELECT 'semaphore', shared.key, own.holder, own.slots, waiter.id, waiter.task,
+           extract(epoch FROM statement_timestamp() - greatest(own.since, waiter.parked_at))::float8
+    FROM unnest(ARRAY(
+        SELECT key
+        FROM held
+        WHERE CASE WHEN waits_for = 'semaphore' AND oldest < statement_timestamp() - %(age)s::interval
+                   THEN {next_has_share("held.key")} END
+    )) AS shared (key)
+    CROSS JOIN LATERAL (
+        SELECT {share_of_holder("slot.message_id")} AS share, count(*) AS slots, max(taken_at) AS since,
+               min(message_id) AS holder
+        FROM (
+            SELECT message_id, taken_at FROM pgbus_semaphore_slots
+            WHERE key = shared.key
+            ORDER BY ordinal
+            LIMIT %(max_inspected)s::int
+        ) AS slot
+        WHERE taken_at < statement_timestamp() - %(age)s::interval
+        GROUP BY 1
+    ) AS own
+    CROSS JOIN LATERAL (
+        SELECT * FROM {first_jobs_of_share("shared.key", "own.share", 20)} AS front ORDER BY parked_at LIMIT 1
+    ) AS waiter
+    WHERE waiter.parked_at < statement_timestamp() - %(age)s::interval
 """
 
 # `usual`: each task's average run time, from the rows that hold its totals.
@@ -146,22 +177,23 @@ _STUCK = """
     LIMIT %(limit)s::int
 """
 
-_HAS_FREE_SLOT = f"""
-    (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = stuck.key)
-    < coalesce({override("semaphore", "stuck.key")}, (SELECT capacity FROM pgbus_semaphores WHERE key = stuck.key))
-"""
-
 # Returns up to `limit` stuck keys, the longest first, with their masked names. A key that passes from job to job is not
-# stuck, however long its backlog. One that `may_be_capped` has shares and a free slot, so the caller must check their cap.
+# stuck, however long its backlog. A row with `slots_of_share` counts only if that number has reached the cap, which the
+# caller finds from the waiter's `rules`. A key may have several rows.
 STUCK_KEYS = Statement(
     sql=f"""
     WITH overdue AS MATERIALIZED ({_OVERDUE}), first_slots AS MATERIALIZED ({_FIRST_SLOTS}),
-         held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
-    SELECT waits_for, key, seconds, holder, waiter,
-           CASE WHEN waits_for = 'semaphore' AND {next_has_share("stuck.key")} THEN {_HAS_FREE_SLOT} END AS may_be_capped,
+         held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING} UNION ALL {_BLOCKING_IN_SHARE}),
+         usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
+    SELECT waits_for, key, seconds, holder, waiter, task, slots_of_share, job.rules, job.enqueued_at,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
     FROM stuck
+    LEFT JOIN LATERAL (
+        SELECT constraints::text AS rules, enqueued_at FROM pgbus_blocked_executions
+        WHERE id = stuck.waiter AND stuck.slots_of_share IS NOT NULL
+        OFFSET 0
+    ) AS job ON true
     ORDER BY seconds DESC, key
     """
 )

@@ -31,6 +31,8 @@ MAX_ROWS: Final = 1000  # the usual limit on the parked jobs, or keys, that one 
 MAX_KEYS_PER_PROMOTION: Final = 500
 
 Awaited = tuple[str, str]  # the `waits_for` and `key` of some parked jobs
+# In place of `waits_for`: released jobs wait for the earlier jobs of this concurrency key, which has shares.
+EARLIER_SHARES: Final = "earlier shares"
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +122,9 @@ def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
     """
     if not queues:
         return set()
-    return set(retrying(lambda: parked_sql.MAKE_DUE.tuples(queues=list(queues), limit=limit)))
+    rows = retrying(lambda: parked_sql.MAKE_DUE.tuples(queues=list(queues), limit=limit))
+    awaited = {(waits_for, key) for waits_for, key, _ in rows}
+    return awaited | {(EARLIER_SHARES, key) for _, key, is_behind_shares in rows if is_behind_shares}
 
 
 def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:

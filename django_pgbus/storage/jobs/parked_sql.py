@@ -22,8 +22,11 @@ from django_pgbus.storage.queues.fragments import (
     HAS_FAILURE_TASK,
     IS_PARENT,
     JOB,
+    SHARE,
+    first_jobs_of_share,
     is_ordered,
     job,
+    next_has_share,
     queue_paused,
     same_claim,
 )
@@ -225,7 +228,7 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 
 # Part of MAKE_DUE: whether a job that was parked before `candidate` still waits for a slot of the same key. `candidate` is
 # a parked job whose slot an operator has released. `ahead` has the key's next 1,000 due jobs. Those in paused queues are
-# ignored, because they cannot take the slot.
+# ignored, because they cannot take the slot. `concurrency/released.py` does the same for shares at their cap.
 _EARLIER_JOB_WAITS = f"""EXISTS (
     SELECT
     FROM (
@@ -237,6 +240,13 @@ _EARLIER_JOB_WAITS = f"""EXISTS (
     ) AS ahead
     WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
 )"""
+
+
+def earlier_job_of_share_waits(share: str, **selection: str) -> str:
+    """Return SQL for whether a job of `share` that was parked before `candidate` waits for a slot of the same key."""
+    jobs = first_jobs_of_share("candidate.key", share, 100, **selection)
+    return f"EXISTS (SELECT FROM {jobs} AS waiter WHERE waiter.parked_at < candidate.parked_at)"
+
 
 # Slots, uniqueness keys and rate tokens go to the oldest job, so jobs that keep snoozing or failing could take them all.
 # A job's delivery number rises each time that it comes back. So that number is divided into cycles, and during the last part
@@ -267,30 +277,35 @@ _YOUNGER_JOB_CAN_START = """(candidate.waits_for <> 'rate' OR younger.queue = ca
               SELECT next_at > statement_timestamp() - interval '1 second' FROM pgbus_rate_limits WHERE key = candidate.key
           ))"""
 
+# `younger` has the next 100 due jobs with the same key and priority that were enqueued after `candidate`. It gives way if
+# one of those was parked before it and could start. Uniqueness keys and tokens go by age, whatever the share.
+_YOUNGER_JOB_WAITS = f"""EXISTS (
+    SELECT
+    FROM (
+        SELECT other.queue, other.parked_at
+        FROM pgbus_blocked_executions AS other
+        WHERE other.waits_for = candidate.waits_for AND other.key = candidate.key AND other.due_at IS NULL
+          AND other.priority = candidate.priority AND other.id > candidate.id
+        ORDER BY other.due_at, other.priority DESC, other.id
+        LIMIT 100
+    ) AS younger
+    WHERE younger.parked_at < candidate.parked_at
+      AND NOT {queue_paused("younger.queue")}
+      AND {_YOUNGER_JOB_CAN_START}
+)"""
+# For a slot, only the job's own share counts, because the others get their turns anyway. Jobs without a share are one share.
+_YOUNGER_JOB_OF_SHARE_WAITS = earlier_job_of_share_waits(
+    f"(SELECT {SHARE} FROM (SELECT candidate.constraints) AS own)", priority="candidate.priority", after="candidate.id"
+)
+
 # Whether the parked job `candidate` gives way now. Unless the cheap conditions after WHEN hold, no other job is read, and
 # the result is NULL, which counts as false.
-#
-# `younger` has the next 100 due jobs with the same key and priority that were enqueued after `candidate`. It gives way if
-# one of those was parked before it and could start.
 _GIVES_WAY = f"""CASE
     WHEN {_IS_TURN_TO_GIVE_WAY}
      AND candidate.waits_for IN ('semaphore', 'key', 'rate')
      AND {_MAY_BE_PASSED}
      AND {_HAS_WAITED_LESS_THAN_ITS_AGE}
-    THEN EXISTS (
-        SELECT
-        FROM (
-            SELECT other.queue, other.parked_at
-            FROM pgbus_blocked_executions AS other
-            WHERE other.waits_for = candidate.waits_for AND other.key = candidate.key AND other.due_at IS NULL
-              AND other.priority = candidate.priority AND other.id > candidate.id
-            ORDER BY other.due_at, other.priority DESC, other.id
-            LIMIT 100
-        ) AS younger
-        WHERE younger.parked_at < candidate.parked_at
-          AND NOT {queue_paused("younger.queue")}
-          AND {_YOUNGER_JOB_CAN_START}
-    )
+    THEN CASE WHEN candidate.waits_for = 'semaphore' THEN {_YOUNGER_JOB_OF_SHARE_WAITS} ELSE {_YOUNGER_JOB_WAITS} END
 END"""
 
 # Part of MAKE_DUE: how long the job `blocked`, which gives way, is postponed until the next check. That is an eighth of the
@@ -320,7 +335,8 @@ FIND_GIVING_WAY = Statement(
 # - A job whose slot an operator has taken away (`released`) must not get it back ahead of the jobs parked before it.
 # - A job that keeps coming back gives way to younger ones.
 #
-# The inner LIMIT applies to each queue, and the outer LIMIT to all together.
+# The inner LIMIT applies to each queue, and the outer LIMIT to all together. `is_behind_shares` marks a released job that
+# was postponed on a key with shares.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
@@ -349,7 +365,9 @@ MAKE_DUE = Statement(
         ) AS job
     )
     WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
-    RETURNING blocked.waits_for, blocked.key
+    RETURNING blocked.waits_for, blocked.key,
+              CASE WHEN blocked.released AND blocked.due_at IS NOT NULL THEN {next_has_share("blocked.key")} END
+                  AS is_behind_shares
     """,
     locks=("blocked_executions",),
 )

@@ -75,6 +75,7 @@ def test_the_drivers_query_cache_can_hold_every_statement_of_an_application():
         "operations.reporting.holders_sql.STUCK_KEYS",  # Only reports send it, and it reads thousands of rows.
         "operations.reporting.keys_sql.SIMILAR_KEYS",  # Only operators' searches send it.
         "operations.reporting.scan_sql.CANDIDATES",  # Only searches send it, and it reads thousands of rows.
+        "storage.jobs.parked_sql.MAKE_DUE",  # Only workers' dedicated connections send it.
         "storage.queues.claim_sql.POLL_FOR_POOL",  # Only the consumer's dedicated connection sends it.
         "storage.queues.stats_sql.QUEUES",  # Only reports and metrics send it, and it reads thousands of rows.
         "streams.claiming_sql.CLAIM",  # Only the stream loop's dedicated connection sends it.

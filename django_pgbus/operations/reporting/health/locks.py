@@ -10,7 +10,8 @@ from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.limits.concurrency_stats import MAX_INSPECTED_PER_KEY, MAX_STEPPED_KEYS, with_capped_shares
+from django_pgbus.concurrency.semaphore_slots import limit_for_parked
+from django_pgbus.limits.concurrency_stats import MAX_INSPECTED_PER_KEY, MAX_STEPPED_KEYS
 from django_pgbus.limits.stats import StoppedKey, halting_tasks, repair_of_halt, stopped_keys
 from django_pgbus.operations.reporting import forcing, formatting, holders_sql
 from django_pgbus.operations.reporting.breakers import OpenBreaker, OpenBreakers
@@ -52,7 +53,7 @@ class HaltedKeys:
 
 
 def stuck_rows() -> list[Any]:
-    """Return the rows of `STUCK_KEYS`, except the keys with a free slot whose waiting shares are all at their cap."""
+    """Return a row of `STUCK_KEYS` for each key that is stuck, as a whole or for one of its shares, the longest first."""
     rows = holders_sql.STUCK_KEYS.rows(
         age=STUCK_AFTER,
         reach=MAX_SCANNED_LOCKS,
@@ -60,8 +61,16 @@ def stuck_rows() -> list[Any]:
         max_inspected=MAX_INSPECTED_PER_KEY,
         limit=MAX_SCANNED_LOCKS,
     )
-    capped = with_capped_shares([row.key for row in rows if row.may_be_capped])
-    return [row for row in rows if not (row.may_be_capped and row.key in capped)]
+    longest: dict[tuple[str, str], Any] = {}
+    for row in rows:
+        if row.slots_of_share is None or _is_share_at_cap(row):
+            longest.setdefault((row.waits_for, row.key), row)
+    return list(longest.values())
+
+
+def _is_share_at_cap(row: Any) -> bool:
+    limit = limit_for_parked(row.task, row.rules, row.enqueued_at)
+    return bool(limit and row.slots_of_share >= limit.share_cap)
 
 
 def stuck_keys() -> list[StuckKey]:
