@@ -13,6 +13,7 @@ from uuid import UUID
 
 from django_pgbus.storage.jobs import blocked_executions, hooks, missing_code
 from django_pgbus.storage.jobs.outcomes import PickedUp, ReadyRow
+from django_pgbus.storage.postgres import values
 from django_pgbus.storage.postgres.idle_transactions import atomically
 from django_pgbus.storage.queues import lease_sql, requirements
 from django_pgbus.storage.queues.claimer import Claimer
@@ -103,7 +104,9 @@ def set_constraints(texts: Mapping[Delivery, str | None]) -> None:
     For several jobs, call `lock_leased()` first, so that their rows are locked in a fixed order.
     """
     lease_sql.SET_CONSTRAINTS.execute(
-        ids=[job.id for job in texts], deliveries=[job.delivery for job in texts], texts=list(texts.values())
+        ids=values.numbers(job.id for job in texts),
+        deliveries=values.numbers(job.delivery for job in texts),
+        texts=values.texts(texts.values()),
     )
 
 

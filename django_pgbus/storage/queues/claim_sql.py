@@ -29,7 +29,7 @@ from django_pgbus.storage.queues.poll_rows import LEASE_EXPIRED, LEASED, READY
 
 # A heartbeat usually sets `started`, which makes a crash count as an attempt. For a suspect, the claim sets it, so that the
 # attempt counts even if the job crashes the process before the first heartbeat.
-_UPDATE_TO_LEASE = """UPDATE pgbus_messages AS message
+UPDATE_TO_LEASE = """UPDATE pgbus_messages AS message
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         delivery = message.delivery + 1,
         attempts = message.attempts + 1,
@@ -41,7 +41,7 @@ _UPDATE_TO_LEASE = """UPDATE pgbus_messages AS message
 # `server` identifies the database server, and is returned only for an event's job. A failover can lose the record that an
 # event was handled, so the worker trusts its cache of handled events only for jobs from the same server.
 # `claimed_at` and `server` are subqueries so that they are computed once, and not for each row.
-_RETURN_CLAIMED = f"""\
+RETURN_CLAIMED = f"""\
     RETURNING position, id, queue, priority, suspect, delivery,
               attempts, task, backend, payload::text, errors::text,
               (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at,
@@ -61,7 +61,7 @@ _RETURN_CLAIMED = f"""\
 # inner scans early.
 CLAIM = Statement(
     sql=f"""
-    {_UPDATE_TO_LEASE}
+    {UPDATE_TO_LEASE}
     WHERE message.ctid = ANY (ARRAY(
         SELECT ready.ctid
         FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[], %(floors)s::bigint[])
@@ -80,7 +80,7 @@ CLAIM = Statement(
         ) AS ready
         LIMIT %(limit)s::int
     ))
-{_RETURN_CLAIMED}
+{RETURN_CLAIMED}
     """,
     locks=("messages",),
 )
@@ -203,9 +203,9 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM no_child)),
     for_threads AS MATERIALIZED ({_lock_ready_jobs("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
-        {_UPDATE_TO_LEASE}
+        {UPDATE_TO_LEASE}
         WHERE ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
-        {_RETURN_CLAIMED}
+        {RETURN_CLAIMED}
     ) {more_tables}
     SELECT claimed.*, id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
            ends.*, EXISTS (SELECT FROM no_child) AS ran_out_of_children

@@ -207,9 +207,9 @@ def test_flush_sees_a_batch_that_is_being_written(completer):
     seen = []
 
     class Watched(type(completer._outcomes)):
-        def popleft(self):
+        def take(self):
             seen.append(completer._is_writing)
-            return super().popleft()
+            return super().take()
 
     completer._outcomes = Watched()
     completer.settle(success(delivery))
