@@ -104,7 +104,9 @@ def unlimited_task(): ...
 @limits_concurrency(to=4, key=key)
 @subscribe("burst.slow", max_attempts=1)
 def slow(event):
-    assert OTHER_HAS_RUN.wait(30)
+    if not OTHER_HAS_RUN.wait(30):
+        set_concurrency_limit(KEY, 0)  # Let the worker end.
+        raise TimeoutError
 
 
 @subscribe("burst.other")
@@ -137,6 +139,7 @@ def run_with_holder_behind_burst(holder, burst):
     assert BlockedExecution.objects.count() == BURST
 
 
+@fails_if(without_code("self.handover.before_parking(gained)", fault="the job waits at the end of its queue"))
 @pytest.mark.parametrize(
     ("holder", "burst"), [("plain", "plain"), ("shares", "shares"), ("async", "async"), ("neighbor", "plain")]
 )
@@ -145,7 +148,6 @@ def test_a_job_with_a_slot_runs_before_the_rest_is_parked(holder, burst):
     assert keys_after_holder() > BUFFERED
 
 
-@fails_if(without_code("self.handover.before_parking(gained)", fault="the job waits at the end of its queue"))
 def test_the_limit_of_a_task_that_has_a_backlog_is_used_while_it_is_bound():
     enqueue_many(unlimited_task, [([], {})] * BURST)
     Message.objects.update(task=limited_task.module_path)
