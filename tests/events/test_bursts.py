@@ -139,10 +139,10 @@ def run_with_holder_behind_burst(holder, burst):
     assert BlockedExecution.objects.count() == BURST
 
 
-@fails_if(without_code("self.handover.before_parking(gained)", fault="the job waits at the end of its queue"))
 @pytest.mark.parametrize(
     ("holder", "burst"), [("plain", "plain"), ("shares", "shares"), ("async", "async"), ("neighbor", "plain")]
 )
+@fails_if(without_code("self.handover.before_parking(gained)", fault="the job waits at the end of its queue"))
 def test_a_job_with_a_slot_runs_before_the_rest_is_parked(holder, burst):
     run_with_holder_behind_burst(f"burst.{holder}", f"burst.{burst}")
     assert keys_after_holder() > BUFFERED

@@ -22,7 +22,7 @@ from django_pgbus.storage.jobs.constraints import Bound
 from django_pgbus.storage.jobs.outcomes import EndedJob, EndState, ReadyRow, notify_ready
 from django_pgbus.storage.postgres import retrying
 from django_pgbus.storage.postgres.after_commit import collect
-from django_pgbus.storage.postgres.values import in_pages
+from django_pgbus.storage.postgres.values import in_pages, numbers, texts
 from django_pgbus.storage.queues import wake
 from django_pgbus.storage.queues.message import Delivery, Level, identity_arrays
 from django_pgbus.storage.queues.stats import MAX_COUNT, Count
@@ -84,13 +84,13 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
 
     rows = parked_sql.PARK.rows(
         **identity_arrays([request.delivery for request in requests]),
-        waits_for=[request.rule.waits_for for request in requests],
-        keys=[request.rule.key for request in requests],
-        semaphores=[request.limit.key if request.limit else None for request in requests],
-        due_in=[request.due_in for request in requests],
-        delivery_increments=[int(request.increments_delivery) for request in requests],
-        drop_reasons=[request.discard_reason for request in requests],
-        deadlines=[request.deadline for request in requests],
+        waits_for=texts(request.rule.waits_for for request in requests),
+        keys=texts(request.rule.key for request in requests),
+        semaphores=texts(request.limit.key if request.limit else None for request in requests),
+        due_in=numbers(request.due_in for request in requests),
+        delivery_increments=numbers(int(request.increments_delivery) for request in requests),
+        drop_reasons=texts(request.discard_reason for request in requests),
+        deadlines=numbers(request.deadline for request in requests),
     )
     return {
         row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task, row.holder_id, row.holder_task)
