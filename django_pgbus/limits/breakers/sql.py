@@ -11,7 +11,7 @@ queue as the probe. From the probe's claim, `next_at` is its start, and no other
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE, breaker_key, is_ordered, queue_paused
+from django_pgbus.storage.queues.fragments import AWAITS_TURN, NEWEST_WINS, SHARE, breaker_key, is_ordered, queue_paused
 
 # If the probe's task also has a rate limit, the probe may be parked until that limit lets it start. This is then the rate
 # limit's key, and otherwise NULL. Meanwhile no other job with that key may become a probe, because an older job would be
@@ -206,7 +206,10 @@ _PARKED_IN_OUTAGE = """CASE WHEN strpos(constraints::text, '"parked_in_outage": 
     ELSE (left(constraints::text, -2) || ', "parked_in_outage": true}]')::json END"""
 
 # Among the next jobs of each `state.Line`, let those with its task and breaker wait for that breaker instead of a slot.
-# An ordered job must keep its place. `IS TRUE` hides the conditions from the indexes, so that the jobs are read by id.
+# An ordered job must keep its place. Under `debounce` or `keep_last`, a claim must first merge the job with its older
+# calls, or it could not be the probe.
+#
+# `IS TRUE` hides the conditions from the indexes, so that the jobs are read by id.
 AWAIT_BREAKER = Statement(
     sql=f"""
     UPDATE pgbus_blocked_executions
@@ -221,10 +224,30 @@ AWAIT_BREAKER = Statement(
             SELECT id FROM pgbus_blocked_executions
             WHERE id = ANY (ARRAY({_FIRST_OF_KEY}) || ARRAY({_FIRST_OF_SHARE}))
               AND (waits_for = 'semaphore' AND due_at IS NULL AND key = line.semaphore AND task = line.task) IS TRUE
-              AND {breaker_key("constraints")} = line.breaker AND NOT {is_ordered("constraints")}
+              AND {breaker_key("constraints")} = line.breaker AND NOT {is_ordered("constraints")} AND NOT {NEWEST_WINS}
             FOR UPDATE SKIP LOCKED
         ) AS follower
     ))
+    """,
+    locks=("blocked_executions",),
+)
+
+_JOBS_OF_BREAKER = """pgbus_blocked_executions WHERE waits_for = 'breaker' AND key = %(key)s::text
+            ORDER BY due_at, priority DESC, id"""
+
+# Lock the first jobs of each share, `limit` in all, among the first `reach` that wait for a breaker. No index has them by
+# share. So this reads further only if a job with a share is next after the first `limit`.
+LOCK_FIRST_OF_SHARES = Statement(
+    sql=f"""
+    SELECT id FROM pgbus_blocked_executions
+    WHERE waits_for || '' = 'breaker' AND id = ANY (ARRAY(
+        SELECT id
+        FROM (SELECT id, priority, {SHARE} AS share FROM {_JOBS_OF_BREAKER} LIMIT (SELECT %(reach)s::int)) AS job
+        WHERE (SELECT {SHARE} <> '' FROM {_JOBS_OF_BREAKER} OFFSET %(limit)s::int LIMIT 1)
+        ORDER BY priority DESC, row_number() OVER (PARTITION BY share, priority ORDER BY id), id
+        LIMIT %(limit)s::int
+    ))
+    FOR UPDATE SKIP LOCKED
     """,
     locks=("blocked_executions",),
 )

@@ -41,6 +41,7 @@ WAITS_FOR: Final = BoundBreaker.waits_for
 OFFER_SECONDS: Final = 3.0  # If no worker has claimed a probe by then, more jobs are offered.
 JOBS_PER_PAGE: Final = 1000
 MAX_FOLLOWERS: Final = 10_000  # The pages of many lines are shortened to this total.
+MAX_SEARCHED_FOR_SHARES: Final = 250_000  # These jobs are read once, when their breaker closes.
 CANDIDATES: Final = 100  # The probe is chosen among this many jobs at each end of a queue's parked jobs.
 
 
@@ -329,14 +330,30 @@ def _release(key: str) -> list[ReadyRow]:
     If more may be left, make one job of each queue due. A worker of that queue then calls `advance()`, which continues here.
     """
     ids = blocked_executions.lock_parked(WAITS_FOR, key, JOBS_PER_PAGE)
-    awaiting_slots = {job.id: job for job in sql.AWAIT_SLOTS.rows(ids=ids)} if ids else {}
-    blocked_executions.give_way_after_commit(awaiting_slots.values())
-    blocked_executions.promote_after_commit((BoundLimit.waits_for, job.key) for job in awaiting_slots.values())
-
+    awaiting_slots = _await_slots(ids)
     rows = blocked_executions.move_to_queues([id for id in ids if id not in awaiting_slots])
     if len(ids) == JOBS_PER_PAGE:
         blocked_executions.set_due(WAITS_FOR, [job.id for job in _lock_candidates(key)], seconds=0.0)
     return rows
+
+
+def _release_first_of_shares(keys: Collection[str]) -> None:
+    """Pages go by age, so a breaker that soon opens again might otherwise never reach the share behind a long backlog."""
+
+    def transition(key: str) -> None:
+        rows = sql.LOCK_FIRST_OF_SHARES.tuples(key=key, limit=JOBS_PER_PAGE, reach=MAX_SEARCHED_FOR_SHARES)
+        _await_slots([id for (id,) in rows])
+
+    for key in sorted(keys):
+        atomically(partial(transition, key))
+
+
+def _await_slots(locked_ids: list[int]) -> set[int]:
+    """Let those of these jobs that need a slot wait for one, and return their ids."""
+    jobs = sql.AWAIT_SLOTS.rows(ids=locked_ids) if locked_ids else []
+    blocked_executions.give_way_after_commit(jobs)
+    blocked_executions.promote_after_commit((BoundLimit.waits_for, job.key) for job in jobs)
+    return {job.id for job in jobs}
 
 
 def announce_closed(deleted_rows: Sequence[Any], reason: str) -> None:
@@ -349,6 +366,7 @@ def announce_closed(deleted_rows: Sequence[Any], reason: str) -> None:
     send = signals.breaker_closed.send_robust
     for row in closed_rows:
         wake.once_committed(partial(send, sender=None, key=row.name or row.key, reason=reason, seconds=row.seconds))
+    collect(_release_first_of_shares, [row.key for row in closed_rows])
     blocked_executions.promote_after_commit((WAITS_FOR, row.key) for row in closed_rows)
 
 

@@ -9,7 +9,15 @@ from django.db import connection
 from django.db.models.functions import Now
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import TryLater, circuit_breaker, enqueue_many, limits_concurrency, set_concurrency_limit, task
+from django_pgbus import (
+    TryLater,
+    circuit_breaker,
+    enqueue_many,
+    ensures_uniqueness,
+    limits_concurrency,
+    set_concurrency_limit,
+    task,
+)
 from django_pgbus.limits.breakers import hooks, state
 from django_pgbus.limits.breakers.models import Breaker
 from django_pgbus.models import Archived, BlockedExecution, Message, Slot
@@ -64,6 +72,14 @@ def send_in_turn(service, customer, number):
 @breaker
 @task
 def send_for_customer(service, customer, number):
+    call(service, number)
+
+
+@limit
+@breaker
+@ensures_uniqueness(key=lambda customer: f"customer-{customer}", strategy="while_executing", on_conflict="keep_last")
+@task
+def send_latest(service, customer, number):
     call(service, number)
 
 
@@ -161,6 +177,24 @@ def test_after_the_outage_the_jobs_run_in_their_order(page_size, monkeypatch):
     state.resume("down")
     assert run_burst(threads=1) == 0
     assert (SENT, Archived.objects.count()) == (list(range(30)), 30)
+
+
+def test_after_the_outage_no_share_waits_for_the_pages_of_another(monkeypatch):
+    enqueue(send_in_turn, range(50), customer=lambda number: "big")
+    enqueue(send_in_turn, range(50, 53), customer=lambda number: "small")
+    run_enqueued(raise_failures=False)
+    monkeypatch.setattr(state, "JOBS_PER_PAGE", 10)
+    state.resume("down")
+    still_stopped = BlockedExecution.objects.filter(waits_for="breaker")
+    assert len(still_stopped) > 30
+    assert not [job for job in still_stopped if "small" in job.payload]
+
+
+def test_a_job_that_replaces_another_does_not_follow_and_waste_a_probe():
+    for number in range(20):
+        send_latest.enqueue("down", number % 10, number)
+    run_enqueued(raise_failures=False)
+    assert BlockedExecution.objects.filter(waits_for="breaker").count() <= 10
 
 
 def test_followers_are_released_if_the_breaker_has_closed_meanwhile(monkeypatch):
