@@ -97,7 +97,11 @@ COUNT_STOPPED = Statement(
     SELECT (SELECT count(*) FROM ({_HALTED}) AS halted) AS halted,
            (
                SELECT count(*)
-               FROM (SELECT FROM pgbus_limit_overrides WHERE value = 0 ORDER BY kind, key LIMIT %(limit)s::int) AS paused
+               FROM (
+                   SELECT FROM pgbus_limit_overrides
+                   WHERE value = 0 AND kind IN ('semaphore', 'rate')
+                   ORDER BY kind, key LIMIT %(limit)s::int
+               ) AS paused
            ) AS paused
     """
 )

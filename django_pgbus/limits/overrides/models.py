@@ -13,7 +13,8 @@ class LimitOverride(models.Model):
     """A limit that replaces the declared limit of one concurrency or rate key."""
 
     id = models.BigAutoField(primary_key=True)
-    kind = models.TextField()  # "semaphore" or "rate": the `waits_for` of the jobs that the limit parks
+    # "semaphore" or "rate", which is the `waits_for` of the jobs that the limit parks. For a share, see `shares.py`.
+    kind = models.TextField()
     key = models.TextField(_("key"))
     # The readable form of the key, if `key` is a hash or is known to contain a secret (which is masked here).
     name = models.TextField(_("original key"), db_default="")

@@ -22,13 +22,13 @@ from django_pgbus.storage.queues.fragments import (
     HAS_FAILURE_TASK,
     IS_PARENT,
     JOB,
-    SHARE,
     first_jobs_of_share,
     is_ordered,
     job,
     next_has_share,
     queue_paused,
     same_claim,
+    share_of,
 )
 
 # The end of the note with which a duplicate job is archived, as in "Job 7 held its key."
@@ -295,7 +295,7 @@ _YOUNGER_JOB_WAITS = f"""EXISTS (
 )"""
 # For a slot, only the job's own share counts, because the others get their turns anyway. Jobs without a share are one share.
 _YOUNGER_JOB_OF_SHARE_WAITS = earlier_job_of_share_waits(
-    f"(SELECT {SHARE} FROM (SELECT candidate.constraints) AS own)", priority="candidate.priority", after="candidate.id"
+    share_of("candidate.constraints"), priority="candidate.priority", after="candidate.id"
 )
 
 # Whether the parked job `candidate` gives way now. Unless the cheap conditions after WHEN hold, no other job is read, and
