@@ -9,8 +9,7 @@ from urllib.parse import urlencode
 from django.http import QueryDict
 from django.utils.translation import gettext
 
-from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.jobs.search import FILTER_LABELS
+from django_pgbus.admin.jobs.search import FILTER_LABELS, filter_value
 from django_pgbus.operations.reporting.filters import JobFilter
 from django_pgbus.operations.reporting.inputs import parse_time
 
@@ -29,7 +28,7 @@ def unsupported_filters(query: QueryDict) -> dict[str, str]:
 
 
 def _values_of(names: Iterable[str], query: QueryDict) -> dict[str, str]:
-    values = {name: clean_parameter(query, name) for name in names}
+    values = {name: filter_value(query, name) for name in names}
     return {name: value for name, value in values.items() if value}
 
 

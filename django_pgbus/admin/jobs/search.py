@@ -49,6 +49,7 @@ FILTER_LABELS: Final[dict[str, Text]] = {
     "reason": _("Reason"),
     "waits_for": _("Waits for"),
     "key": _("Key"),
+    "share": _("Share"),
     "batch": _("Batch"),
     "event": _("Event"),
 }
@@ -102,8 +103,7 @@ class JobSearch:
     @classmethod
     def of(cls, query: QueryDict, place: str = "") -> JobSearch:
         """Read the parameters. Pass `place` if the list URL of that table was requested, which implies a state."""
-        values = {name: clean_parameter(query, name) for name in FILTER_LABELS}
-        values["key"] = INVALID_CHARACTERS.sub("", query.get("key", ""))  # Stripping it would name another key.
+        values = {name: filter_value(query, name) for name in FILTER_LABELS}
         values["state"] = ",".join(_state_names(query))
         if place:
             values |= _implied_filters(query, place)
@@ -176,6 +176,7 @@ class JobSearch:
                 since=since,
                 until=until,
                 key=key or "",
+                share=self.values.get("share", ""),
                 batch=batch,
                 event=event,
             )
@@ -204,6 +205,13 @@ class JobSearch:
         if id is None:
             raise InvalidSearchError(gettext("Expected an ID, got %(text)s.") % {"text": _quoted(self.values[name])})
         return id
+
+
+def filter_value(query: QueryDict, name: str) -> str:
+    """Return the value of a filter, or "" if it is not set."""
+    if name in {"key", "share"}:  # Stripping one would name another.
+        return INVALID_CHARACTERS.sub("", query.get(name, ""))
+    return clean_parameter(query, name)
 
 
 def task_hint(task: str) -> str:

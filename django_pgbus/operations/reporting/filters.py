@@ -8,13 +8,26 @@ from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
 
+from django_pgbus.concurrency import share_ids
 from django_pgbus.storage.jobs.stats import STATES
-from django_pgbus.storage.postgres.keys import key_problem
+from django_pgbus.storage.postgres.keys import StoredKey, key_problem
+from django_pgbus.tasks import secret_keys
 from django_pgbus.utils.reprs import short_repr
 from django_pgbus.utils.timezones import aware
 
 MAX_CHARACTERS: Final = 1_000
-_TEXT_FIELDS: Final = ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key")
+_TEXT_FIELDS: Final = (
+    "task",
+    "queue",
+    "exception",
+    "text",
+    "name",
+    "error_group",
+    "reason",
+    "waits_for",
+    "key",
+    "share",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +52,8 @@ class JobFilter:
     reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
         reasons are separated by commas.
     waits_for, key: what a parked job waits for, and the stored key. A secret key must not come from a user's guess.
+    share: the exact text of a share, under any key, or its `share_ids.reference()`. A text may be a guess, so it matches no
+        job that masks it. A caller who may know secrets passes the share's hash as a `StoredKey`.
     batch, event: the id of the job's batch, or of the event that it delivers.
     kind: "events" for jobs that deliver an event, or "workflows" for jobs that have stored a step.
     or_when: "enqueued" or "failed". An unfinished job that entered its state after `until` also matches if it was
@@ -59,6 +74,7 @@ class JobFilter:
     reason: str = ""
     waits_for: str = ""
     key: str = field(default="", repr=False)
+    share: str = field(default="", repr=False)
     batch: int | None = None
     event: UUID | None = None
     kind: str = ""
@@ -80,6 +96,16 @@ class JobFilter:
         object.__setattr__(self, "text", self.text.strip())
         object.__setattr__(self, "since", since)
         object.__setattr__(self, "until", until)
+
+    @property
+    def share_hash(self) -> str:
+        """Return the hash that the jobs of `share` store, or "" if any share matches."""
+        return self.share and share_ids.hash_of(secret_keys.resolve(self.share))
+
+    @property
+    def typed_share(self) -> str:
+        """Return `share` if it is a text, which may be a guess, or else ""."""
+        return "" if isinstance(secret_keys.resolve(self.share), StoredKey) else self.share
 
 
 def _check_text(name: str, given: object) -> None:

@@ -81,6 +81,27 @@ def masked_jobs(jobs: Sequence[J]) -> list[J]:
     return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
 
 
+def jobs_that_mask_share(jobs: Iterable[tuple[int, str, str]], text: str) -> set[int]:
+    """Return the ids of those jobs of the share `text` that mask a part of it. Pass them as to `masked_constraints()`."""
+
+    def with_whole_name(rule: Any) -> Any:
+        # A long name is stored cut short, and the secret may be in the rest.
+        return replace(rule, share_name=text) if isinstance(rule, BoundLimit) and MASK not in rule.share_name else rule
+
+    @cache
+    def uncut(stored: str) -> str | None:
+        return constraints.parse_or_empty(stored).changed(with_whole_name).text()
+
+    @cache
+    def shows_text(stored: str | None) -> bool:
+        limit = constraints.parse_or_empty(stored).get(BoundLimit)
+        return limit is not None and limit.share_name == text
+
+    uncut_jobs = [(id, path, uncut(stored)) for id, path, stored in jobs]
+    masked = masked_constraints(uncut_jobs)
+    return {id for id, _path, stored in uncut_jobs if not shows_text(masked.get(id, stored))}
+
+
 def key_names_of_jobs(ids: Collection[int]) -> dict[str, str]:
     """Return {stored key: name} for those keys of these jobs that are hashed or masked. Makes at most two queries."""
     jobs = job_columns(ids, "id", "task", "constraints")

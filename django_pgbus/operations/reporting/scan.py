@@ -4,8 +4,8 @@ Read the job tables from the highest id down, in steps that are bounded by rows,
 No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
 a table (the running jobs, a period, a batch, an event or a key, for example), the scan reads only those rows.
 
-Each step searches the next page of jobs. PostgreSQL returns the candidates among them, and Python checks the text and the
-error group. A place is the table that holds a job, such as "delayed" or "dead".
+Each step searches the next page of jobs. PostgreSQL returns the candidates among them, and Python checks the text, the
+error group and a typed share. A place is the table that holds a job, such as "delayed" or "dead".
 
 Text search must not reveal secrets. PostgreSQL rules out jobs by regular expressions only where it can see no sensitive
 value. Python masks the other jobs, and searches them afterwards.
@@ -25,7 +25,7 @@ from django.db import OperationalError, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.events import stats as event_stats
-from django_pgbus.operations.reporting import errors, external, scan_sql
+from django_pgbus.operations.reporting import errors, external, key_masking, scan_sql
 from django_pgbus.operations.reporting.filters import JobFilter
 from django_pgbus.operations.reporting.masking import Code
 from django_pgbus.operations.reporting.search_text import Matcher, is_debounced
@@ -38,6 +38,7 @@ from django_pgbus.storage.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.storage.postgres.values import first_unstorable
 from django_pgbus.storage.queues import stats as queue_stats
 from django_pgbus.tasks import tenant_keys
+from django_pgbus.tasks.masking import MASK
 
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
@@ -160,7 +161,7 @@ class Scan:
             return None
         unrestricted = self._id_params(possible_ids={}, page_size=0)
         rows = self._fetch_candidates(low=id, before=id + 1, limit=1, id_params=unrestricted)
-        return id if self._in_error_group(rows) else None
+        return id if self._in_error_group(self._showing_share(rows)) else None
 
     def event_matches(self, limit: int) -> list[int]:
         """
@@ -242,12 +243,12 @@ class Scan:
 
     def _matches_from(self, low: int, max_matches: int, id_params: dict[str, str | None]) -> _StepResult:
         """Return up to `max_matches` matches among the unsearched jobs down to `low`."""
-        # A text and an error group are checked after the query, so not every fetched row will match.
-        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(max_matches, MAX_STEP_ROWS)
+        is_checked_after_query = self.matcher or self.filter.error_group or self.filter.typed_share
+        limit = MAX_FETCHED_ROWS if is_checked_after_query else min(max_matches, MAX_STEP_ROWS)
         rows = self._fetch_candidates(low, self.before, limit, id_params)
 
         ids = []
-        for row in self._in_error_group(rows):
+        for row in self._in_error_group(self._showing_share(rows)):
             if self._contains_text(row):
                 ids.append(row.id)
                 if len(ids) == max_matches:
@@ -264,6 +265,13 @@ class Scan:
         if self.typed_event_id and row.event_id == self.typed_event_id:
             return True
         return self.matcher.matches(row)
+
+    def _showing_share(self, rows: list[Any]) -> list[Any]:
+        """Leave out the rows that mask a typed share, because listing them would confirm a guess."""
+        if not (text := self.filter.typed_share):
+            return rows
+        masking_ids = key_masking.jobs_that_mask_share(((row.id, row.task, row.constraints) for row in rows), text)
+        return [row for row in rows if row.id not in masking_ids]
 
     def _in_error_group(self, rows: list[Any]) -> list[Any]:
         """Return the rows that belong to the filter's error group, or all rows if it names none."""
@@ -301,6 +309,8 @@ class Scan:
             expired=EXPIRED,  # The archive has no column for `reason`, and marks an expired job with this note instead.
             waits_for=filter.waits_for,
             key=filter.key,
+            share=filter.share_hash,
+            unmasked_share=bool(filter.typed_share) and MASK not in filter.share,
             batch=filter.batch,
             event=filter.event,
             kind=filter.kind,

@@ -11,7 +11,7 @@ as NULL, '' or an empty array.
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import PARKED_BY_QUEUE
+from django_pgbus.storage.queues.fragments import PARKED_BY_QUEUE, SHARE
 from django_pgbus.tasks.credentials import QUOTED_NAME_PATTERN
 
 _TABLES = {
@@ -225,6 +225,13 @@ _MATCHES_NAME = """(
     OR strpos(lower(job.topic), lower(%(name)s::text)) > 0 OR job.task = ANY (%(named)s::text[])
 )"""
 
+# `share` is a hash. With `unmasked_share`, a job whose stored share name has a mask (********) is left out. Python would do
+# that too, but the steps that it spent on such jobs could tell that a guess was right.
+_MATCHES_SHARE = rf"""(
+    %(share)s::text = '' OR ({SHARE} = %(share)s::text AND NOT (
+        %(unmasked_share)s::bool AND job.constraints::text ~ E'"share_name": "([^"\\\\]|\\\\.)*[*]{{8}}'))
+)"""
+
 # --- Preselecting a `job` for a text search -----------------------------------------------------------------
 # Python decides whether a job contains the text, on masked values. The regular expressions in `patterns` only rule out jobs
 # that cannot contain it, and are never applied to a value that may be secret. The caller therefore lists the code (tasks and
@@ -296,9 +303,10 @@ _MAY_CONTAIN_TEXT = f"""
 """
 
 # The columns in which Python searches for the text. They are NULL if there is no text, which has no `patterns`.
+# It also needs the constraints to tell whether a job masks its share.
 _CONTENTS = """
     CASE WHEN %(patterns)s::text[] <> '{}' THEN job.payload::text END AS payload,
-    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.constraints::text END AS constraints,
+    CASE WHEN %(patterns)s::text[] <> '{}' OR %(share)s::text <> '' THEN job.constraints::text END AS constraints,
     CASE WHEN %(patterns)s::text[] <> '{}' THEN job.errors::text END AS errors,
     CASE WHEN %(patterns)s::text[] <> '{}'
          THEN (SELECT array_agg(key) FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive' AND key <> '')
@@ -324,6 +332,7 @@ CANDIDATES = Statement(
               AND {_MATCHES_PERIOD}
               AND {_MATCHES_EXCEPTION}
               AND {_MATCHES_NAME}
+              AND {_MATCHES_SHARE}
               AND {_MAY_CONTAIN_TEXT}
             ORDER BY job.id DESC
             LIMIT %(limit)s::int
