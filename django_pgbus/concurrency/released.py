@@ -41,7 +41,7 @@ def _can_use_every_slot(lines: Sequence[Any]) -> bool:
     slots_by_capped_share: dict[str, int] = {}
     for line in lines:
         limit = limit_for_parked(line.task, line.rules, line.enqueued_at)
-        if limit is None or line.slots_held < limit.share_cap:
+        if limit is None or line.slots_held < (line.own_cap or limit.share_cap):
             return True
         # A share at its cap can take only a slot that it frees itself.
         slots_by_capped_share[line.share] = line.slots_held

@@ -2,7 +2,14 @@
 
 from django_pgbus.storage.jobs.parked_sql import RELEASED_RECHECK, earlier_job_of_share_waits
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE, override, queue_paused, share_of_holder
+from django_pgbus.storage.queues.fragments import (
+    AWAITS_TURN,
+    SHARE,
+    override,
+    queue_paused,
+    share_of_holder,
+    share_override,
+)
 
 _KEY = "%(key)s::text"
 
@@ -55,6 +62,7 @@ LINES = Statement(
         GROUP BY 1
     )
     SELECT line.share, line.task, line.rules, line.enqueued_at, front.since, {override("semaphore", _KEY)} AS override,
+           own.cap AS own_cap,
            coalesce(((SELECT jsonb_object_agg(share, slots) FROM held) ->> line.share)::int, 0) AS slots_held
     FROM (SELECT * FROM lines LIMIT %(limit)s::int) AS line
     CROSS JOIN LATERAL (
@@ -68,7 +76,8 @@ LINES = Statement(
             LIMIT 20
         ) AS job
     ) AS front
-    WHERE NOT {queue_paused("line.queue")}
+    CROSS JOIN LATERAL (SELECT {share_override(_KEY, "each", "line.share")} AS cap) AS own
+    WHERE NOT {queue_paused("line.queue")} AND own.cap IS DISTINCT FROM 0
     """
 )
 

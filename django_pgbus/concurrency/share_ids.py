@@ -45,6 +45,11 @@ def reference(hash: str, name: str) -> str:
     return name if is_whole_text else secret_keys.reference(hash, MASK)
 
 
+def override_row(stored_key: str, option: str, hash: str) -> tuple[str, str]:
+    """Return the kind and the key under which a share's "each" or "weight" is stored among the overrides."""
+    return f"shares:{stored_key}", f"{option}:{hash}"
+
+
 def _as_text(value: Share) -> str:
     """For a member of an enum, `str()` alone may give its name."""
     if isinstance(value, str):

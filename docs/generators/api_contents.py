@@ -113,7 +113,7 @@ PAGES = {
             Name("Debounce", table="order-and-rates.md#debounce"),
             Name("circuit_breaker", required="on"),
             Name("CircuitBreaker", table="circuit-breakers.md"),
-            *names("set_concurrency_limit set_rate_limit"),
+            *names("set_concurrency_limit set_share_weight set_rate_limit"),
             *names("holder", "uniqueness"),
             *names("jobs", "concurrency"),
         ],

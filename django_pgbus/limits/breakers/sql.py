@@ -11,7 +11,15 @@ queue as the probe. From the probe's claim, `next_at` is its start, and no other
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import AWAITS_TURN, NEWEST_WINS, SHARE, breaker_key, is_ordered, queue_paused
+from django_pgbus.storage.queues.fragments import (
+    AWAITS_TURN,
+    NEWEST_WINS,
+    SHARE,
+    breaker_key,
+    is_ordered,
+    queue_paused,
+    share_is_paused,
+)
 
 # If the probe's task also has a rate limit, the probe may be parked until that limit lets it start. This is then the rate
 # limit's key, and otherwise NULL. Meanwhile no other job with that key may become a probe, because an older job would be
@@ -105,6 +113,14 @@ _PARKED_FOR_KEY = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::te
 _BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN ARRAY[delivery, num_nonnulls(semaphore), -id] END,
                  id IS DISTINCT FROM %(timer)s::bigint, parked_at, id"""
 
+
+def _at_both_ends(queue: str) -> str:
+    """Return an array with the ids of the first and the last `reach` jobs of a queue that are parked for the breaker."""
+    jobs = f"SELECT blocked.id FROM pgbus_blocked_executions AS blocked WHERE {_PARKED_FOR_KEY} AND blocked.queue = {queue}"
+    return f"""ARRAY({jobs} ORDER BY blocked.parked_at, blocked.id LIMIT %(reach)s::int)
+            || ARRAY({jobs} ORDER BY blocked.parked_at DESC, blocked.id DESC LIMIT %(reach)s::int)"""
+
+
 # Lock the parked job of each unpaused queue that has failed least, the best first. Only the first and the last `reach` jobs
 # of a queue are compared. A job that fails goes to the end, so the others reach the front. Jobs of the rate limit
 # `paced_by` are left out, because they could take the token for which the current probe waits. So are expired jobs, which
@@ -125,24 +141,16 @@ LEAST_FAILED = Statement(
             LIMIT 1
         ) AS following
     )
-    SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at
+    SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at, line.queue,
+           {share_is_paused("head")} AS is_share_paused
     FROM line
     CROSS JOIN LATERAL (
         SELECT job.id, job.task, job.constraints, job.parked_at, job.enqueued_at, job.delivery, job.semaphore,
                -- The job's last stored error has the number of its failures that the breaker has counted.
                coalesce(job.errors #> '{{-1,breaker,failures}}', '0') AS failures
         FROM pgbus_blocked_executions AS job
-        WHERE job.waits_for || '' = 'breaker' AND job.id = ANY (ARRAY(
-            SELECT blocked.id FROM pgbus_blocked_executions AS blocked
-            WHERE {_PARKED_FOR_KEY} AND blocked.queue = line.queue
-            ORDER BY blocked.parked_at, blocked.id
-            LIMIT %(reach)s::int
-        ) || ARRAY(
-            SELECT blocked.id FROM pgbus_blocked_executions AS blocked
-            WHERE {_PARKED_FOR_KEY} AND blocked.queue = line.queue
-            ORDER BY blocked.parked_at DESC, blocked.id DESC
-            LIMIT %(reach)s::int
-        )) AND (%(paced_by)s::text IS NULL OR job.constraints #>> '{{1,rate,key}}' IS DISTINCT FROM %(paced_by)s::text)
+        WHERE job.waits_for || '' = 'breaker' AND job.id = ANY ({_at_both_ends("line.queue")})
+          AND (%(paced_by)s::text IS NULL OR job.constraints #>> '{{1,rate,key}}' IS DISTINCT FROM %(paced_by)s::text)
           AND (job.deadline <= extract(epoch FROM statement_timestamp())::float8) IS NOT TRUE
         ORDER BY {_BEST_FIRST}
         LIMIT 1
@@ -207,7 +215,7 @@ _PARKED_IN_OUTAGE = """CASE WHEN strpos(constraints::text, '"parked_in_outage": 
 
 # Among the next jobs of each `state.Line`, let those with its task and breaker wait for that breaker instead of a slot.
 # An ordered job must keep its place. Under `debounce` or `keep_last`, a claim must first merge the job with its older
-# calls, or it could not be the probe.
+# calls, or it could not be the probe. Nor could the job of a paused share.
 #
 # `IS TRUE` hides the conditions from the indexes, so that the jobs are read by id.
 AWAIT_BREAKER = Statement(
@@ -221,10 +229,11 @@ AWAIT_BREAKER = Statement(
                     %(queues)s::text[], %(priorities)s::smallint[])
              AS line (breaker, task, semaphore, share, queue, priority)
         CROSS JOIN LATERAL (
-            SELECT id FROM pgbus_blocked_executions
+            SELECT id FROM pgbus_blocked_executions AS waiting
             WHERE id = ANY (ARRAY({_FIRST_OF_KEY}) || ARRAY({_FIRST_OF_SHARE}))
               AND (waits_for = 'semaphore' AND due_at IS NULL AND key = line.semaphore AND task = line.task) IS TRUE
               AND {breaker_key("constraints")} = line.breaker AND NOT {is_ordered("constraints")} AND NOT {NEWEST_WINS}
+              AND NOT {share_is_paused("waiting")}
             FOR UPDATE SKIP LOCKED
         ) AS follower
     ))
@@ -247,6 +256,17 @@ LOCK_FIRST_OF_SHARES = Statement(
         ORDER BY priority DESC, row_number() OVER (PARTITION BY share, priority ORDER BY id), id
         LIMIT %(limit)s::int
     ))
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+# Lock the jobs of paused shares among the first and the last `reach` that wait for a breaker in one queue.
+LOCK_OF_PAUSED_SHARES = Statement(
+    sql=f"""
+    SELECT id FROM pgbus_blocked_executions AS job
+    WHERE job.waits_for || '' = 'breaker' AND job.id = ANY ({_at_both_ends("%(queue)s::text")})
+      AND {share_is_paused("job")}
     FOR UPDATE SKIP LOCKED
     """,
     locks=("blocked_executions",),

@@ -42,6 +42,7 @@ OFFER_SECONDS: Final = 3.0  # If no worker has claimed a probe by then, more job
 JOBS_PER_PAGE: Final = 1000
 MAX_FOLLOWERS: Final = 10_000  # The pages of many lines are shortened to this total.
 MAX_SEARCHED_FOR_SHARES: Final = 250_000  # These jobs are read once, when their breaker closes.
+MAX_PAGES_OF_PAUSED: Final = 5  # in one search for a probe
 CANDIDATES: Final = 100  # The probe is chosen among this many jobs at each end of a queue's parked jobs.
 
 
@@ -267,6 +268,21 @@ def _lock_candidates(key: str, state: State | None = None) -> list[Any]:
     """Return one row for each unpaused queue, the best first. `state` is None for a closed breaker."""
     if state is None:
         return sql.LEAST_FAILED.rows(key=key, newest=False, timer=None, paced_by=None, reach=CANDIDATES)
+
+    # The job of a paused share gets no slot, so it would waste a probe. It waits for its slot instead, with its neighbours.
+    for _ in range(MAX_PAGES_OF_PAUSED):
+        candidates = _least_failed(key, state)
+        queues = [job.queue for job in candidates if job.is_share_paused]
+        if not queues:
+            break
+        for queue in queues:
+            _await_slots([id for (id,) in sql.LOCK_OF_PAUSED_SHARES.tuples(key=key, queue=queue, reach=JOBS_PER_PAGE)])
+    else:
+        candidates = _least_failed(key, state)
+    return candidates
+
+
+def _least_failed(key: str, state: State) -> list[Any]:
     # Jobs that always fail tend to be enqueued together, so ties go to the oldest and to the newest job alternately. The
     # newest is also preferred if the last offer or probe led to neither a success nor a counted failure, for example because
     # its job found no concurrency slot.

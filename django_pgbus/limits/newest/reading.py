@@ -8,6 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from django_pgbus.concurrency import share_ids
+from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.limits.debounce.policy import BoundDebounce
 from django_pgbus.limits.newest import sql
 from django_pgbus.storage.formats import document
@@ -93,8 +95,11 @@ class Job:
 
     @property
     def limits(self) -> set[Awaited]:
-        """Return the job's concurrency key and rate key."""
-        return {(rule.waits_for, rule.key) for rule in self.rules.rules if rule.waits_for in ("semaphore", "rate")}
+        """Return the job's concurrency key, rate key and share, each as the kind and key of its override."""
+        limits = {(rule.waits_for, rule.key) for rule in self.rules.rules if rule.waits_for in ("semaphore", "rate")}
+        if (limit := self.rules.get(BoundLimit)) and limit.share:
+            limits.add(share_ids.override_row(limit.key, "each", limit.share))
+        return limits
 
 
 @dataclass(slots=True)
@@ -189,7 +194,9 @@ def paused_limits(pages: Collection[Page]) -> set[Awaited]:
             differing |= job.limits ^ page.jobs[0].limits
     if not differing:
         return set()
-    return set(sql.PAUSED_LIMITS.tuples(keys=sorted(key for _, key in differing)))
+    return set(
+        sql.PAUSED_LIMITS.tuples(kinds=list({kind for kind, _ in differing}), keys=[key for _, key in differing])
+    )
 
 
 def superseded(dead_ids: Sequence[int]) -> dict[int, int]:

@@ -165,12 +165,12 @@ HAS_WAITING_CALLS = f"""(
     SELECT true FROM pgbus_delayed WHERE {NEWEST_WINS} AND reason <> 'scheduled' ORDER BY {NEWEST_KEY} LIMIT 1
 ) IS TRUE"""
 
-# An override of 0 pauses a concurrency key or a rate key.
+# An override of 0 pauses a concurrency key, a rate key or a share.
 PAUSED_LIMITS = Statement(
     sql="""
     SELECT pause.kind, pause.key
     FROM pgbus_limit_overrides AS pause
-    WHERE pause.kind IN ('semaphore', 'rate')
+    WHERE pause.kind = ANY (%(kinds)s::text[])
       AND pause.key = ANY (%(keys)s::text[])
       AND pause.value = 0
     """

@@ -35,13 +35,13 @@ def store(key: str, share: Share, option: Literal["each", "weight"], value: int 
     stored_key = stored(tenants.meant_by(key))
     text = share if isinstance(share, StoredKey) else share_ids.text_of(share)
     hash = share_ids.hash_of(text)
-    row = {"kind": f"shares:{stored_key}", "key": f"{option}:{hash}"}
+    row_kind, row_key = share_ids.override_row(stored_key, option, hash)
     if value is None:
-        sql.REMOVE.tuples(**row)
+        sql.REMOVE.tuples(kind=row_kind, key=row_key)
     else:
         # A weight is only ever shown beside the share's jobs, which have its name.
         name = _name(stored_key, hash, text) if option == "each" else ""
-        sql.SET.tuples(**row, name=name, value=int(value), period=None)
+        sql.SET.tuples(kind=row_kind, key=row_key, name=name, value=int(value), period=None)
 
     if option == "each" and value != 0:  # A slot may be free that the share could not have.
         blocked_executions.promote_after_commit([(BoundLimit.waits_for, stored_key)])

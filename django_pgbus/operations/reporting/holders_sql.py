@@ -8,7 +8,13 @@ its `due_at` is NULL, and `due_at, priority DESC, id` is the order in which a ke
 
 from django_pgbus.limits.concurrency_stats_sql import keys_with_due_jobs
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import first_jobs_of_share, next_has_share, share_of_holder
+from django_pgbus.storage.queues.fragments import (
+    first_jobs_of_share,
+    next_has_share,
+    share_of,
+    share_of_holder,
+    share_override,
+)
 
 # Returns one row for each of `keys` that is held, and each kind of key.
 # A concurrency key's `holders` are counted up to `limit`, and `ordered` says whether one of them is an ordered job.
@@ -179,19 +185,21 @@ _STUCK = """
 
 # Returns up to `limit` stuck keys, the longest first, with their masked names. A key that passes from job to job is not
 # stuck, however long its backlog. A row with `slots_of_share` counts only if that number has reached the cap, which the
-# caller finds from the waiter's `rules`. A key may have several rows.
+# caller finds from the waiter's `own_cap` or `rules`. A key may have several rows.
 STUCK_KEYS = Statement(
     sql=f"""
     WITH overdue AS MATERIALIZED ({_OVERDUE}), first_slots AS MATERIALIZED ({_FIRST_SLOTS}),
          held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING} UNION ALL {_BLOCKING_IN_SHARE}),
          usual AS ({_AVERAGE_RUN_TIMES}), stuck AS ({_STUCK})
-    SELECT waits_for, key, seconds, holder, waiter, task, slots_of_share, job.rules, job.enqueued_at,
+    SELECT waits_for, key, seconds, holder, waiter, task, slots_of_share, job.rules, job.enqueued_at, job.own_cap,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
     FROM stuck
     LEFT JOIN LATERAL (
-        SELECT constraints::text AS rules, enqueued_at FROM pgbus_blocked_executions
-        WHERE id = stuck.waiter AND stuck.slots_of_share IS NOT NULL
+        SELECT constraints::text AS rules, enqueued_at,
+               {share_override("stuck.key", "each", share_of("waiting.constraints"))} AS own_cap
+        FROM pgbus_blocked_executions AS waiting
+        WHERE id = stuck.waiter AND stuck.waits_for = 'semaphore'
         OFFSET 0
     ) AS job ON true
     ORDER BY seconds DESC, key

@@ -10,7 +10,8 @@ from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.concurrency.semaphore_slots import limit_for_parked
+from django_pgbus.concurrency.policy import MAX_LIMIT
+from django_pgbus.concurrency.semaphore_slots import limit_for_parked, with_share_below_cap
 from django_pgbus.limits.concurrency_stats import MAX_INSPECTED_PER_KEY, MAX_STEPPED_KEYS
 from django_pgbus.limits.stats import StoppedKey, halting_tasks, repair_of_halt, stopped_keys
 from django_pgbus.operations.reporting import forcing, formatting, holders_sql
@@ -61,8 +62,14 @@ def stuck_rows() -> list[Any]:
         max_inspected=MAX_INSPECTED_PER_KEY,
         limit=MAX_SCANNED_LOCKS,
     )
+    # The jobs of a paused share are meant to wait, but they may hide others that are not.
+    with_paused_waiter = {row.key for row in rows if row.own_cap == 0 and row.slots_of_share is None}
+    only_paused = with_paused_waiter - with_share_below_cap(dict.fromkeys(with_paused_waiter, MAX_LIMIT))
+
     longest: dict[tuple[str, str], Any] = {}
     for row in rows:
+        if row.own_cap == 0 and (row.key in only_paused or row.slots_of_share is not None):
+            continue
         if row.slots_of_share is None or _is_share_at_cap(row):
             longest.setdefault((row.waits_for, row.key), row)
     return list(longest.values())
@@ -70,7 +77,7 @@ def stuck_rows() -> list[Any]:
 
 def _is_share_at_cap(row: Any) -> bool:
     limit = limit_for_parked(row.task, row.rules, row.enqueued_at)
-    return bool(limit and row.slots_of_share >= limit.share_cap)
+    return bool(limit and row.slots_of_share >= (row.own_cap or limit.share_cap))
 
 
 def stuck_keys() -> list[StuckKey]:
