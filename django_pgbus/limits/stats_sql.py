@@ -6,10 +6,11 @@ UNION ALL, of which only one returns rows, so that each can use an index in its 
 
 An override's `kind` is 'semaphore' for a concurrency limit, and 'rate' for a rate limit. Its `value` 0 pauses the key.
 A key is halted while a dead letter holds its slot, and stopped if it is either halted or paused.
+A paused share does not stop its key. `fragments.share_override()` has the form of its override.
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import first_parked
+from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE, first_parked, override, share_override
 
 # Find the halted keys, each with the id of the dead letter that holds its slot. Only an ordered job keeps its slot as a dead
 # letter, so only their slots are examined: those of `keys`, or else the first `max_examined_slots`.
@@ -90,6 +91,80 @@ HALTING_TASKS = Statement(
     ORDER BY letter.task
     """
 )
+
+# The paused shares of `keys`, or else of all keys, up to `limit`. `kind > 'semaphore'` skips the paused keys in the index.
+_PAUSED_SHARES = """
+    SELECT substr(kind, length('shares:') + 1) AS key, substr(key, length('each:') + 1) AS share
+    FROM (
+        (
+            SELECT kind, key FROM pgbus_limit_overrides
+            WHERE value = 0 AND kind = ANY (ARRAY(SELECT 'shares:' || unnest(%(keys)s::text[])))
+            ORDER BY kind, key LIMIT %(limit)s::int
+        )
+        UNION ALL
+        (
+            SELECT kind, key FROM pgbus_limit_overrides
+            WHERE value = 0 AND kind > 'semaphore' AND %(keys)s::text[] IS NULL
+            ORDER BY kind, key LIMIT %(limit)s::int
+        )
+    ) AS paused
+"""
+
+COUNT_PAUSED_SHARES = Statement(sql=f"SELECT count(*) AS number FROM ({_PAUSED_SHARES}) AS shares")
+
+
+def _shares(pairs: str) -> str:
+    """
+    Return a query that describes the shares which the query `pairs` gives as `key` and `share`.
+
+    `name` and `in_use` are those of the key, as in `_overrides()`. `parked` counts the share's due jobs up to `max_parked`
+    + 1, and `sample` is one of them. `levels` steps through the key's queues and priorities, which precede the share in
+    the index.
+    """
+    waits = f"key = wanted.key AND {AWAITS_TURN}"
+    return f"""
+    SELECT wanted.key, wanted.share, own.value AS override, coalesce(own.name, '') AS share_name,
+           {share_override("wanted.key", "weight", "wanted.share")} IS NOT NULL AS has_weight,
+           coalesce(nullif(semaphore.name, ''), {override("semaphore", "wanted.key", "name")}, '') AS name,
+           semaphore.name IS NOT NULL OR waiting.sample IS NOT NULL AS in_use,
+           waiting.parked, waiting.sample
+    FROM ({pairs}) AS wanted
+    LEFT JOIN LATERAL (
+        SELECT value, name FROM pgbus_limit_overrides
+        WHERE kind = 'shares:' || wanted.key AND key = 'each:' || wanted.share
+        OFFSET 0
+    ) AS own ON true
+    LEFT JOIN LATERAL (SELECT name FROM pgbus_semaphores WHERE key = wanted.key OFFSET 0) AS semaphore ON true
+    CROSS JOIN LATERAL (
+        WITH RECURSIVE levels AS (
+            (SELECT queue, priority FROM pgbus_blocked_executions WHERE {waits} ORDER BY queue, priority LIMIT 1)
+            UNION ALL
+            SELECT following.*
+            FROM levels
+            CROSS JOIN LATERAL (
+                SELECT queue, priority FROM pgbus_blocked_executions
+                WHERE {waits} AND (queue, priority) > (levels.queue, levels.priority)
+                ORDER BY queue, priority LIMIT 1
+            ) AS following
+        )
+        SELECT count(*) AS parked, min(id) AS sample
+        FROM (
+            SELECT job.id
+            FROM levels AS level
+            CROSS JOIN LATERAL (
+                SELECT id FROM pgbus_blocked_executions
+                WHERE {waits} AND queue = level.queue AND priority = level.priority AND {SHARE} = wanted.share
+                ORDER BY id + 0 LIMIT (SELECT %(max_parked)s::int + 1)
+            ) AS job
+            LIMIT (SELECT %(max_parked)s::int + 1)
+        ) AS counted
+    ) AS waiting
+    ORDER BY wanted.key, share_name, wanted.share
+    """
+
+
+PAUSED_SHARES = Statement(sql=_shares(_PAUSED_SHARES))
+ONE_SHARE = Statement(sql=_shares("SELECT %(key)s::text AS key, %(share)s::text AS share"))
 
 # Count the keys that a dead letter has halted, and those that an override of 0 has paused, each up to `limit`.
 COUNT_STOPPED = Statement(

@@ -23,17 +23,19 @@ from typing import Any, Final, NamedTuple, TypeVar
 from django.apps import apps
 from django.db import transaction
 
+from django_pgbus.concurrency import share_ids
 from django_pgbus.concurrency.policy import BoundLimit
 from django_pgbus.conf import database
 from django_pgbus.limits import concurrency_stats as concurrency_stats
+from django_pgbus.limits import stats as limit_stats
 from django_pgbus.limits.concurrency_stats import KeyStats
 from django_pgbus.limits.overrides.operations import set_concurrency_limit, set_rate_limit
 from django_pgbus.limits.rate import stats as rate_stats
 from django_pgbus.limits.rate.policy import Rate, of_parked
 from django_pgbus.limits.rate.stats import RateStats
-from django_pgbus.limits.stats import Override, StoppedKey, all_stopped_keys, overrides
+from django_pgbus.limits.stats import Override, ShareStats, StoppedKey, all_stopped_keys, overrides
 from django_pgbus.operations.reporting import keys_sql, shares
-from django_pgbus.operations.reporting.key_masking import job_columns, key_names_of_jobs
+from django_pgbus.operations.reporting.key_masking import job_columns, key_names_of_jobs, masked_constraints
 from django_pgbus.storage.jobs import constraints
 from django_pgbus.storage.postgres.keys import StoredKey, key_problem, stored
 from django_pgbus.storage.postgres.values import first_unstorable
@@ -358,6 +360,70 @@ def stopped_keys(search: Search = ALL) -> list[tuple[StoppedKey, Count]]:
 
     keys = _mask_and_filter(keys, jobs_of=lambda key: [key.job, waiters_of(key).sample_job_id], search=search)
     return [(key, waiters_of(key).number) for key in keys]
+
+
+def paused_shares(search: Search = ALL, limit: int = MAX_KEYS) -> list[ShareStats]:
+    """Return the paused shares of the keys that `search` finds, even if neither a share nor its key has a job."""
+    return _masked_shares(limit_stats.paused_shares(search.keys, limit), search)
+
+
+def share_of_key(key: str, share: str, *, may_guess: bool = False, even_if_unused: bool = False) -> ShareStats | None:
+    """
+    Return the share that these two texts or references name, if it has an override or a job that holds or awaits a slot.
+
+    A share whose name is masked or cut short is found only by its reference,
+    unless the caller `may_guess` its text.
+    """
+    stored_key = secret_keys.resolve(key)
+    if key_problem(stored_key) or share_ids.share_problem(share):
+        return None
+    share_hash = share_ids.hash_of(secret_keys.resolve(share))
+    listed_key = limited_key("semaphore", key)
+    found = limit_stats.describe_share(listed_key.key if listed_key else stored(stored_key), share_hash)
+    if listed_key:
+        found = replace(found, name=listed_key.name)
+    if found.sample is None:
+        holders = concurrency_stats.holders_by_share([found.key], [share_hash]).get((found.key, share_hash))
+        found = replace(found, sample=holders[0].message if holders else None)
+    if not (found.sample or found.override is not None or found.has_weight or even_if_unused):
+        return None
+
+    [found] = _masked_shares([found], ALL)
+    if confirms_guess(key, found.name):
+        return None
+    if _is_reference(share) or share == found.share_reference:
+        return found
+    return replace(found, share_name=found.share_name or share) if may_guess else None
+
+
+def _masked_shares(listed: Sequence[ShareStats], search: Search) -> list[ShareStats]:
+    """Mask the names of each share and its key as its `sample` job does. Keep those whose key `search` accepts."""
+    jobs = job_columns([share.sample for share in listed if share.sample], "id", "task", "constraints")
+    masked = masked_constraints(jobs)
+    of_jobs = {
+        id: (limit.share_name, shares.cap_of(task, limit))
+        for id, task, text in jobs
+        if (limit := shares.limit_with_share(masked.get(id, text)))
+    }
+
+    def named(share: ShareStats) -> ShareStats:
+        name, each = of_jobs.get(share.sample, (share.share_name, None))
+        return replace(share, share_name=name, each=each)
+
+    return _mask_and_filter([named(share) for share in listed], lambda share: [share.sample], search)
+
+
+def set_share_limit(share: ShareStats, to: int | None) -> None:
+    """Override the `each` of a share, and store its masked name for when it has no job."""
+    text = secret_keys.resolve(share.share_reference)
+    if share_ids.text_of(text) != text:  # The text is complete, and must not get the prefix of an active tenant.
+        text = StoredKey(share.share_hash)
+    with transaction.atomic(using=database()):
+        set_concurrency_limit(StoredKey(share.key), to, share=text)
+        if share.sample:
+            model: Any = apps.get_model("pgbus", "LimitOverride")
+            row = model.objects.using(database()).filter(kind=f"shares:{share.key}", key=f"each:{share.share_hash}")
+            row.update(name=share.share_name)
 
 
 def unique_key(text: str) -> LockStats | None:

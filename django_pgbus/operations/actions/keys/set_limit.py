@@ -4,7 +4,8 @@ Override the limit of a concurrency key (`KeyStats`) or a rate key (`RateStats`)
 The query has the `key`, and its `kind`: "rate", or anything else for a concurrency key. The operator either enters a
 limit, which is `to` jobs and for a rate also `per` seconds, or presses one of the buttons in `CHOICES`.
 
-An override replaces the limit that the task's code declares, and an override of 0 pauses the key.
+An override replaces the limit that the task's code declares, and an override of 0 pauses the key. With `share` in the
+query, the override is that of one share of a concurrency key: see `share_limit.py`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from django import forms
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.concurrency.policy import MAX_LIMIT
@@ -21,7 +22,9 @@ from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import KeyStats
 from django_pgbus.limits.rate.policy import MAX_PER_SECONDS, MAX_TO, MIN_PER_SECONDS
 from django_pgbus.limits.rate.stats import RateStats
+from django_pgbus.limits.stats import ShareStats
 from django_pgbus.operations.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.operations.actions.keys import share_limit
 from django_pgbus.operations.actions.keys.base import VIEW_LIMITED, logged_as
 from django_pgbus.operations.reporting import formatting
 from django_pgbus.operations.reporting import keys as key_names
@@ -61,13 +64,18 @@ class SetLimit(Action):
     label = _("Set limit")
     not_found_message = _("Nothing was changed: this key is not in use.")
 
-    def find(self, query: Data) -> KeyStats | RateStats | None:
+    def find(self, query: Data) -> KeyStats | RateStats | ShareStats | None:
         """
         Return the key's statistics, or None if the key is not in use and has no override.
 
         With the command's `--force`, such a key is accepted too, so that its limit can be set before it has jobs.
         """
         kind = query.get("kind", "")
+        if share_limit.is_asked_for(query):
+            if kind != "rate" and (share := share_limit.find(query)):
+                return share
+            raise RefusedError(share_limit.NOT_IN_USE)
+
         text = query.get("key", "")
         if key_stats := key_names.limited_key(kind, text):
             return key_stats
@@ -80,10 +88,13 @@ class SetLimit(Action):
             return RateStats(key=stored_key, name=MASK, rate=None, next_in=0, waiting=Count(0), sample=None)
         return replace(concurrency_stats.describe_keys([stored_key])[0], name=MASK)
 
-    def form(self, key_stats: KeyStats | RateStats, data: Data | None) -> forms.Form | None:
+    def form(self, key_stats: KeyStats | RateStats | ShareStats, data: Data | None) -> forms.Form | None:
         """Return the form, filled with the current limit, or None if the operator chose to pause or restore."""
         if data and data.get("choice") in CHOICES:
             return None
+        if isinstance(key_stats, ShareStats):
+            cap = key_stats.each if key_stats.override is None else key_stats.override
+            return ConcurrencyLimitForm(data, initial={"to": cap})
         if isinstance(key_stats, KeyStats):
             return ConcurrencyLimitForm(data, initial={"to": key_stats.limit})
 
@@ -95,32 +106,40 @@ class SetLimit(Action):
         # The override of a paused key has no period.
         return RateLimitForm(data, initial={"to": current_rate.to, "per": current_rate.per or fallback_period})
 
-    def ask(self, key_stats: KeyStats | RateStats) -> Confirmation:
+    def ask(self, key_stats: KeyStats | RateStats | ShareStats) -> Confirmation:
         """Return the confirmation, with a button for each change that is possible."""
-        limit, note = limit_texts(key_stats)
         override = _override(key_stats)
         choices = []
         if override.to != PAUSED_LIMIT:
             choices.append(("pause", _("Pause")))
         if override.to is not None:
             choices.append(("restore", _("Restore the declared limit")))
+        if isinstance(key_stats, ShareStats):
+            confirmation = share_limit.ask_for_limit(key_stats)
+            return replace(confirmation, button=self.label, context={**confirmation.context, "choices": choices})
+
+        limit, note = limit_texts(key_stats)
         return Confirmation(
             title=_("Set the rate limit") if isinstance(key_stats, RateStats) else _("Set the concurrency limit"),
             warning=_(
                 "The new limit replaces the declared limit of this key until it is restored, also after a deploy. "
                 "A limit of 0 pauses the key. Running jobs are not interrupted."
             ),
+            situation=" ".join(_limits_of_shares(key_stats, MAX_LIMIT)),
             key=key_stats.label,
             button=self.label,
             halted_by=[key_stats.halted_by] if isinstance(key_stats, KeyStats) and key_stats.halted_by else [],
             context={"criteria": [(_("Limit"), f"{limit} ({note})" if note else limit)], "choices": choices},
         )
 
-    def carry_out(self, key_stats: KeyStats | RateStats, data: Data, log: Operator) -> Result:
+    def carry_out(self, key_stats: KeyStats | RateStats | ShareStats, data: Data, log: Operator) -> Result:
         """Change the limit, unless the key has that override already."""
         is_rate = isinstance(key_stats, RateStats)
         choice = data.get("choice")
         to = CHOICES[choice] if choice in CHOICES else data["to"]
+        if isinstance(key_stats, ShareStats):
+            return share_limit.set_limit(key_stats, to, log)
+
         per = data["per"] if to and is_rate else None  # Pausing and restoring need no period.
         document = {"kind": "rate" if is_rate else "concurrency", "limit": to, "per_seconds": per}
         if _Override(to, per) == _override(key_stats):
@@ -142,11 +161,26 @@ class SetLimit(Action):
             log.change(logged_as(key_stats), change, text)
         except ValueError as error:
             raise RefusedError(str(error), invalid=True) from error
-        return Result(text, document=document)
+        return Result(text, notes=_limits_of_shares(key_stats, to), document=document)
 
 
-def _override(key: KeyStats | RateStats) -> _Override:
-    if isinstance(key, KeyStats):
+def _limits_of_shares(key: KeyStats | RateStats, to: int | None) -> list[str]:
+    """Return sentences on what may keep jobs waiting although the key's override is `to`."""
+    if isinstance(key, RateStats) or to == PAUSED_LIMIT:
+        return []
+    sentences = share_limit.pauses_of_shares(key.key)
+    if key.each and key.each < (to or key.capacity or MAX_LIMIT):
+        text = ngettext(
+            "Each share may still hold at most %(number)s slot, unless it has a limit of its own.",
+            "Each share may still hold at most %(number)s slots, unless it has a limit of its own.",
+            key.each,
+        )
+        sentences.insert(0, text % {"number": formatting.number(key.each)})
+    return sentences
+
+
+def _override(key: KeyStats | RateStats | ShareStats) -> _Override:
+    if isinstance(key, KeyStats | ShareStats):
         return _Override(to=key.override, per=None)
     if key.override:
         return _Override(to=key.override.to, per=key.override.per)
