@@ -166,7 +166,7 @@ def _shares(pairs: str) -> str:
 PAUSED_SHARES = Statement(sql=_shares(_PAUSED_SHARES))
 ONE_SHARE = Statement(sql=_shares("SELECT %(key)s::text AS key, %(share)s::text AS share"))
 
-# Count the keys that a dead letter has halted, and those that an override of 0 has paused, each up to `limit`.
+# Count the keys that a dead letter has halted, and the keys and shares that are paused, each up to `limit`.
 COUNT_STOPPED = Statement(
     sql=f"""
     SELECT (SELECT count(*) FROM ({_HALTED}) AS halted) AS halted,
@@ -177,7 +177,8 @@ COUNT_STOPPED = Statement(
                    WHERE value = 0 AND kind IN ('semaphore', 'rate')
                    ORDER BY kind, key LIMIT %(limit)s::int
                ) AS paused
-           ) AS paused
+           ) AS paused,
+           ({COUNT_PAUSED_SHARES.sql}) AS paused_shares
     """
 )
 

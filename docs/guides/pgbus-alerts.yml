@@ -75,6 +75,12 @@ groups:
         annotations:
           summary: "{{ $value }} concurrency or rate limits are set to 0."
           todo: "Resume the keys on the Locks page of the admin, unless they are meant to stay paused."
+      - alert: PgbusPausedShares
+        expr: pgbus_shares_paused > 0
+        for: 1d
+        annotations:
+          summary: "{{ $value }} shares of concurrency keys are paused."
+          todo: "Find them with pgbus locks, and resume them unless they are meant to stay paused."
       - alert: PgbusSilentWorkers
         expr: pgbus_workers{health="silent"} > 0
         for: 10m

@@ -76,7 +76,7 @@ def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     assert [one["job"] for one in ask("pgbus_concurrency")["stopped"]] == [dead]
     assert "halted_keys" in [problem.code for problem in health_report().problems]
     assert "semaphore/#stopped" in admin_client.get(reverse("admin:app_list", args=["pgbus"])).text
-    assert [count.number for count in stats.stopped_counts()] == [1, 0]
+    assert [count.number for count in stats.stopped_counts()] == [1, 0, 0]
     assert pgbus("resume", "--key", "a").code == 1
 
 
@@ -172,7 +172,7 @@ def test_a_paused_key_is_explained_and_resumed(admin_client):
     assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
     assert [(one["limit"], one["declared_limit"]) for one in document("locks")["concurrency"]] == [(0, 2)]
     assert health_report().status is not Status.STALLED
-    assert [count.number for count in stats.stopped_counts()] == [0, 1]
+    assert [count.number for count in stats.stopped_counts()] == [0, 1, 0]
     (row,) = page_context(admin_client)["stopped"]["rows"]
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert (stored_overrides(), BlockedExecution.objects.count(), Message.objects.count()) == ([], 0, 1)

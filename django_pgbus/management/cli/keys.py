@@ -1,5 +1,5 @@
 """
-`pgbus release` and `limit`, and the option --key of `pause` and `resume`: act on one key.
+`pgbus release` and `limit`, and the option --key of `pause` and `resume`: act on one key, or with --share on one share.
 
 A key that contains a sensitive argument is shown masked. Its reference, "masked:...", is the key in encrypted form, and
 names it without revealing the value. The commands run the admin's actions, with a query in place of a request.
@@ -12,17 +12,19 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
+from django_pgbus.concurrency import share_ids
 from django_pgbus.limits.rate.policy import MAX_TO
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, explanation, run_action
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.options import add_confirmation, parse_integer, read_text
 from django_pgbus.operations.actions import keys as actions
-from django_pgbus.operations.actions.base import Action, Confirmation
+from django_pgbus.operations.actions.base import Action, Confirmation, Data
 from django_pgbus.operations.reporting import inputs
 from django_pgbus.operations.reporting import keys as key_names
 from django_pgbus.operations.reporting.keys import Search
 from django_pgbus.storage.postgres.keys import MAX_KEY_BYTES, stored
 from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.lookup import MODULES, autodiscover
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.secret_keys import ListedKey
 
@@ -32,6 +34,7 @@ def _keys_in_use(search: Search) -> list[ListedKey]:
     keys += [key for key, _parked in key_names.unique_keys(search)]
     keys += key_names.concurrency_keys(search)
     keys += key_names.rate_keys(search)
+    keys += key_names.paused_shares(search, limit=1)
     return keys
 
 
@@ -60,6 +63,34 @@ def _read_reference(options: Options) -> str:
     if "force" in options:  # Not every subcommand has this option.
         message += " Pass --force to change it anyway."
     raise CommandError(message)
+
+
+def add_share_argument(parser: ArgumentParser) -> None:
+    """Add the option --share of `limit`, `pause` and `resume`."""
+    parser.add_argument(
+        "--share", help="Only this share of the concurrency key: its exact text, or its `masked:` reference."
+    )
+
+
+def _read_share_query(options: Options) -> Data:
+    """Return the query for the share that the user has named. Raise CommandError if it is not in use, unless forced."""
+    share = read_text(options, "share")
+    if problem := share_ids.share_problem(share):
+        raise UsageError(f"--share {problem}.")
+    # Only the imported limits tell whether a key has shares, and whether the name of a share without jobs may be secret.
+    autodiscover(("tasks", *MODULES), send_signal=False)
+    key = _reference_to(read_text(options, "key"))
+    if not key_names.share_of_key(key, share, may_guess=True):
+        key = _read_reference(options)
+        if not options.get("force") and not key_names.share_of_key(key, share, may_guess=True):
+            # A misspelt share must fail, or the operator would believe that the real share changed.
+            message = (
+                "Nothing was changed: this share matches 0 jobs that hold or wait for a slot of the key, and has no "
+                "limit of its own. Its text must be exact, including case and a tenant's prefix."
+            )
+            advice = "Pass --force to change it anyway." if "force" in options else "`pgbus locks` lists paused shares."
+            raise CommandError(f"{message} {advice}")
+    return {"key": key, "share": share, "may_guess": True, "force": options.get("force")}
 
 
 def _reference_to(key_or_reference: str) -> str:
@@ -137,7 +168,8 @@ def _add_limit_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
     parser.add_argument("to", metavar="LIMIT", help="A number, `pause` (the same as 0), or `restore`.")
     parser.add_argument("--per", type=float, metavar="SECONDS", help="The period of a rate limit.")
-    parser.add_argument("--force", action="store_true", help="Set the limit even if the key is not in use.")
+    add_share_argument(parser)
+    parser.add_argument("--force", action="store_true", help="Set the limit even if the key or share is not in use.")
 
 
 def _set_limit(terminal: Terminal, options: Options) -> None:
@@ -148,14 +180,21 @@ def _set_limit(terminal: Terminal, options: Options) -> None:
     needs_period = options["kind"] == "rate" and bool(limit)
     if has_period != needs_period:
         raise UsageError("--per is required for a rate limit above 0, and is not allowed otherwise.")
+    has_share = options["share"] is not None
+    if has_share and options["kind"] == "rate":
+        raise UsageError("--share needs a concurrency key, because a rate limit has no shares.")
 
+    target = _read_share_query(options) if has_share else {"key": _read_reference(options)}
     # Unless "choice" is "pause" or "restore", the action's form reads the limit from the options "to" and "per".
-    query = {**options, "key": _read_reference(options), "choice": "pause" if limit == 0 else text}
+    query = {**options, **target, "choice": "pause" if limit == 0 else text}
     run_action(terminal, actions.SET_LIMIT, query)
 
 
 def pause_key(terminal: Terminal, options: Options) -> None:
-    """Run `pgbus pause --key`, which sets the key's concurrency or rate limit to 0."""
+    """Run `pgbus pause --key`, which sets the key's concurrency or rate limit to 0, or that of one share."""
+    if options["share"] is not None:
+        run_action(terminal, actions.SET_LIMIT, {**_read_share_query(options), "choice": "pause"})
+        return
     reference = _read_reference(options)
     kinds = [kind for kind in ("concurrency", "rate") if key_names.limited_key(kind, reference)]
     # --force accepts a key that is not in use, but then nothing tells which kind of limit to set.
@@ -169,8 +208,9 @@ def pause_key(terminal: Terminal, options: Options) -> None:
 
 
 def resume_key(terminal: Terminal, options: Options) -> None:
-    """Run `pgbus resume --key`, which ends the key's pause and closes its circuit breaker."""
-    run_action(terminal, actions.RESUME, {"key": _read_reference(options)})
+    """Run `pgbus resume --key`, which ends the key's pause and closes its circuit breaker, or resumes one share."""
+    query = {"key": _read_reference(options)} if options["share"] is None else _read_share_query(options)
+    run_action(terminal, actions.RESUME, query)
 
 
 RELEASE: Final = Subcommand(
@@ -181,7 +221,7 @@ RELEASE: Final = Subcommand(
 )
 LIMIT: Final = Subcommand(
     name="limit",
-    help="Override, pause or restore the concurrency or rate limit of one key.",
+    help="Override, pause or restore the concurrency or rate limit of one key, or the limit of one share.",
     add_arguments=_add_limit_arguments,
     run=_set_limit,
 )

@@ -364,7 +364,13 @@ def stopped_keys(search: Search = ALL) -> list[tuple[StoppedKey, Count]]:
 
 def paused_shares(search: Search = ALL, limit: int = MAX_KEYS) -> list[ShareStats]:
     """Return the paused shares of the keys that `search` finds, even if neither a share nor its key has a job."""
-    return _masked_shares(limit_stats.paused_shares(search.keys, limit), search)
+    keys = search.keys
+    listed = limit_stats.paused_shares(keys, limit)
+    if (
+        keys and search.preselected_keys and len(listed) < limit
+    ):  # An idle key is in none of the tables that were searched.
+        listed += [share for share in limit_stats.paused_shares(None, limit) if share.key not in keys]
+    return _masked_shares(listed, search)[:limit]
 
 
 def share_of_key(key: str, share: str, *, may_guess: bool = False, even_if_unused: bool = False) -> ShareStats | None:
@@ -396,6 +402,15 @@ def share_of_key(key: str, share: str, *, may_guess: bool = False, even_if_unuse
     return replace(found, share_name=found.share_name or share) if may_guess else None
 
 
+def share_of_job(id: int, stored_constraints: str | None) -> ShareStats | None:
+    """Return the share of a job, with the names that this job gives it, or None if it has none."""
+    limit = shares.limit_with_share(stored_constraints)
+    if limit is None:
+        return None
+    share = limit_stats.describe_share(limit.key, limit.share)
+    return _masked_shares([replace(share, name=limit.name, sample=id)], ALL)[0]
+
+
 def _masked_shares(listed: Sequence[ShareStats], search: Search) -> list[ShareStats]:
     """Mask the names of each share and its key as its `sample` job does. Keep those whose key `search` accepts."""
     jobs = job_columns([share.sample for share in listed if share.sample], "id", "task", "constraints")
@@ -422,8 +437,8 @@ def set_share_limit(share: ShareStats, to: int | None) -> None:
         set_concurrency_limit(StoredKey(share.key), to, share=text)
         if share.sample:
             model: Any = apps.get_model("pgbus", "LimitOverride")
-            row = model.objects.using(database()).filter(kind=f"shares:{share.key}", key=f"each:{share.share_hash}")
-            row.update(name=share.share_name)
+            kind, key = share_ids.override_row(share.key, "each", share.share_hash)
+            model.objects.using(database()).filter(kind=kind, key=key).update(name=share.share_name)
 
 
 def unique_key(text: str) -> LockStats | None:

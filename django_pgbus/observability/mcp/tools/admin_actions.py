@@ -28,6 +28,12 @@ RESUME_KEY: Final = SuggestedAction(
     permission="pgbus.override_limit",
     effect="The jobs of the key start again. A paused key returns to its declared limit, and an open breaker closes.",
 )
+RESUME_SHARE: Final = SuggestedAction(
+    action="Resume",
+    page="Locks",
+    permission="pgbus.override_limit",
+    effect="The job's share takes its turns again, and returns to its declared limit.",
+)
 DISCARD: Final = SuggestedAction(
     action="Cancel",
     page="Jobs",
