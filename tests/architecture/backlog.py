@@ -150,6 +150,7 @@ def parameters(statement: Statement, target: Target, waits_for: str) -> dict[str
         **dict.fromkeys(["constraints", "errors", "lost", "results", "texts"], None),
         **dict.fromkeys(["limit", "limits", "max_queues", "max_rows", "most", "to"], 2),
         "lock_timeout": "1s",
+        "only_share": None,  # To discard one share, an operator goes through the jobs of its key.
         "frames": "[]",
         "payloads": "{}",
         "value": "1",

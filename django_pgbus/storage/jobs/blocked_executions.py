@@ -207,9 +207,9 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     return [row.id for row in rows]
 
 
-def count_with_steps(waits_for: str, key: str) -> Count:
+def count_with_steps(waits_for: str, key: str, share: str | None = None) -> Count:
     """Count the jobs that wait for a key and have stored a step. Discarding a key's parked jobs spares these."""
-    row = parked_sql.COUNT_WITH_STEPS.row(waits_for=waits_for, key=key, limit=MAX_COUNT + 1)
+    row = parked_sql.COUNT_WITH_STEPS.row(waits_for=waits_for, key=key, only_share=share, limit=MAX_COUNT + 1)
 
     # If more jobs wait than were read, the count is a lower bound, which is shown as "3+". If none of the jobs read
     # has a step, return a plain 0. A count of "0+" would suggest that some exist, although none was seen.
@@ -218,31 +218,40 @@ def count_with_steps(waits_for: str, key: str) -> Count:
     return Count.capped(row.with_steps, more=is_lower_bound)
 
 
-def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
+def preview_discard(waits_for: str, keys: Sequence[str], share: str | None = None) -> list[int]:
     """
     Return the ids of the jobs that would be discarded, among the first `MAX_COUNT` that wait for these keys.
 
     As in `lock_discardable()`, jobs that have stored a step are left out.
     """
-    return [id for (id,) in parked_sql.PREVIEW_DISCARD.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
+    rows = parked_sql.PREVIEW_DISCARD.tuples(waits_for=waits_for, keys=list(keys), only_share=share, limit=MAX_COUNT)
+    return [id for (id,) in rows]
 
 
-def lock_discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
+def lock_discardable(
+    waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None, share: str | None = None
+) -> list[int]:
     """
     Lock the jobs that wait for a key, and return their ids. Jobs with a stored step are spared, since they are half done.
 
     An operator confirms a discard in advance. To spare the jobs that have arrived since, this leaves out those with an id
-    above `up_to`, and those that were parked after the time `seen_at`, if that is given.
+    above `up_to`, and those that were parked after the time `seen_at`, if that is given. With `share`, a hash, it also
+    leaves out the jobs of other shares.
 
     Locks: blocked_executions (SKIP LOCKED).
     """
-    rows = parked_sql.LOCK_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
+    rows = parked_sql.LOCK_DISCARDABLE.tuples(
+        waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, only_share=share, limit=limit
+    )
     return [id for (id,) in rows]
 
 
-def has_discardable(waits_for: str, key: str, up_to: int, seen_at: str | None) -> bool:
+def has_discardable(waits_for: str, key: str, up_to: int, seen_at: str | None, share: str | None = None) -> bool:
     """Return whether a job is left for `lock_discardable()`, even one that another transaction has locked."""
-    return bool(parked_sql.FIND_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=1))
+    rows = parked_sql.FIND_DISCARDABLE.tuples(
+        waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, only_share=share, limit=1
+    )
+    return bool(rows)
 
 
 def discard(ids: Sequence[int]) -> list[EndedJob]:

@@ -22,6 +22,7 @@ from django_pgbus.storage.queues.fragments import (
     HAS_FAILURE_TASK,
     IS_PARENT,
     JOB,
+    SHARE,
     first_jobs_of_share,
     is_ordered,
     job,
@@ -458,6 +459,10 @@ SET_DUE = Statement(
     locks=("blocked_executions",),
 )
 
+# Whether a parked job belongs to the share with the hash `only_share`. If that is NULL, every job does. No index has the
+# shares of jobs that are not due, so an operator who discards one share goes through the jobs of its key.
+_IN_SHARE = f"coalesce({SHARE} = %(only_share)s::text, true)"
+
 # Select the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
 # `seen_at` exclude jobs that began to wait after the operator saw the confirmation page. Jobs that have stored a step
 # are left out. The descending order puts due jobs (`due_at` is NULL) first, so that repeated calls need not scan past
@@ -467,6 +472,7 @@ _DISCARDABLE = f"""
     FROM pgbus_blocked_executions AS blocked
     WHERE blocked.waits_for = %(waits_for)s::text
       AND blocked.key = %(key)s::text
+      AND {_IN_SHARE}
       AND blocked.id <= %(up_to)s::bigint
       AND (%(seen_at)s::timestamptz IS NULL OR blocked.parked_at <= %(seen_at)s::timestamptz)
       AND NOT {_HAS_STEPS.format("blocked")}
@@ -499,6 +505,7 @@ PREVIEW_DISCARD = Statement(
             FROM pgbus_blocked_executions
             WHERE waits_for = %(waits_for)s::text
               AND key = wanted.key
+              AND {_IN_SHARE}
             ORDER BY due_at, priority DESC, id
             LIMIT %(limit)s::int
         ) AS job
@@ -518,6 +525,7 @@ COUNT_WITH_STEPS = Statement(
         FROM pgbus_blocked_executions
         WHERE waits_for = %(waits_for)s::text
           AND key = %(key)s::text
+          AND {_IN_SHARE}
         ORDER BY due_at, priority DESC, id
         LIMIT %(limit)s::int
     ) AS blocked
