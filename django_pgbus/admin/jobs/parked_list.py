@@ -20,6 +20,7 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.batches.models import Batch
+from django_pgbus.concurrency import share_ids
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.limits import concurrency_stats
 from django_pgbus.operations.actions.base import Action
@@ -122,6 +123,8 @@ class ParkedList:
         cells: dict[str, Any] = {**self._key_cell(job, search), "holder": None, "stuck": ""}
         if limit := shares.limit_with_share(job.constraints):
             cells["share"] = formatting.printable(limit.share_name)
+            filters = {**search.values, "share": share_ids.reference(limit.share, limit.share_name)}
+            cells["share_url"] = self.page.url_if_permitted(self.request, BlockedExecution, **filters)
         # Drop only the standard text that leads up to the key. A more specific reason stays.
         if row["why"] == texts_for(job.waits_for).before_key:
             cells["why"] = ""  # A text such as "Waiting for the uniqueness key" would only repeat the state.

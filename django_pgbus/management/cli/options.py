@@ -14,16 +14,20 @@ from contextlib import suppress
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
+from django_pgbus.concurrency import share_ids
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.operations.reporting import dead_entries, errors, external, inputs
+from django_pgbus.operations.reporting.filters import share_hint
 from django_pgbus.operations.reporting.formatting import timestamp
 from django_pgbus.operations.reporting.search import JobFilter
 from django_pgbus.storage.jobs.stats import MAX_JOB_ID, STATES
+from django_pgbus.storage.postgres.keys import StoredKey
+from django_pgbus.tasks import secret_keys
 from django_pgbus.utils.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
 
-FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search", "worker", "group")
+FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search", "share", "worker", "group")
 MAX_LIMIT: Final = 100_000
 SCAN_SECONDS: Final = 10
 MAX_SCAN_SECONDS: Final = 3600
@@ -32,7 +36,7 @@ T = TypeVar("T")
 
 
 def add_filters(parser: ArgumentParser, *, states: Sequence[str], default_in_help: str, search: bool = True) -> None:
-    """Add the filters of the admin's job list."""
+    """Add the filters of the admin's job list. Without `search`, omit those that only a search for jobs applies."""
     add = parser.add_argument
     add(
         "--state",
@@ -55,6 +59,7 @@ def add_filters(parser: ArgumentParser, *, states: Sequence[str], default_in_hel
     add("--error", metavar="CLASS", help="Only jobs whose last error has this class name or dotted path.")
     if search:
         add("--search", metavar="TEXT", help="Only jobs with this text in their id, task, keys, arguments or error.")
+        add("--share", help="Only jobs of the share with this exact name, or with this `masked:` reference.")
     add("--worker", help="Only jobs of the worker with this name or id.")
     add("--group", metavar="ID", help="Only jobs in this error group, as listed by `pgbus errors`.")
 
@@ -107,7 +112,7 @@ def spelling_hint(filter: JobFilter) -> str:
         return hint
     if inputs.is_unknown_short_name(filter.task):
         return "--task expects the whole dotted path, or a handler's name."
-    return ""
+    return share_hint(filter)
 
 
 def has_filter(options: Options) -> bool:
@@ -124,6 +129,7 @@ def read_filter(
     queue = read_text(options, "queue").strip()
     exception = read_text(options, "error").strip()
     search_text = read_text(options, "search").strip()
+    share = read_text(options, "share")  # Stripping it would name another share.
     error_group = read_text(options, "group").strip()
     since = read_parsed(options, "since", inputs.parse_time)
     until = read_parsed(options, "until", lambda text: inputs.parse_time(text, since=since))
@@ -143,6 +149,8 @@ def read_filter(
             queue=queue,
             exception=exception,
             text=search_text,
+            # Whoever runs commands may know a secret, so pass the hash, which also finds the jobs that mask it.
+            share=share and StoredKey(share_ids.hash_of(secret_keys.resolve(share))),
             error_group=error_group,
             since=since,
             until=until,

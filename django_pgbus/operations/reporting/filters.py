@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
+
+from django.utils.translation import gettext
 
 from django_pgbus.concurrency import share_ids
 from django_pgbus.storage.jobs.stats import STATES
@@ -28,6 +33,12 @@ _TEXT_FIELDS: Final = (
     "key",
     "share",
 )
+_QUOTED: Final = r"""(?:"(?:[^"\\]|\\.)+"|'[^']+')(?![^\s,}])"""
+# The first alternative passes over a quoted phrase. A name without quotation marks is the rest of the text.
+_SHARE_TERM: Final = re.compile(
+    rf"(?<![^\s=]){_QUOTED}|(?<!\S)share\s*=\s*(?:(?P<quoted>{_QUOTED})(?!\S)|(?P<rest>.+))",
+    re.IGNORECASE | re.DOTALL,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,7 +57,7 @@ class JobFilter:
     text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
         `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
         matches only its own jobs. Its words may match separately, unless `phrase` is true. An event's id is its UUID
-        or the string that its publisher gave.
+        or the string that its publisher gave. `share=NAME` is not searched for, but moves to `share`.
     name: part of the task path, the topic, or a handler's name or path. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
     reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
@@ -89,23 +100,55 @@ class JobFilter:
         until = _in_utc("until", self.until)
         if since and until and since > until:
             raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
+        text, share = _split_off_share(self.text.strip())
+        if share and (_split_off_share(text)[1] or (self.share and _hash_of(share) != self.share_hash)):
+            raise ValueError("Expected one share, got several. Remove share= from the search text.")
 
         # The class is frozen, so the normalized values cannot be assigned directly.
         object.__setattr__(self, "states", _clean_states(self.states))
         object.__setattr__(self, "worker", _clean_worker(self.worker))
-        object.__setattr__(self, "text", self.text.strip())
+        object.__setattr__(self, "text", text)
+        object.__setattr__(self, "share", self.share or share)
         object.__setattr__(self, "since", since)
         object.__setattr__(self, "until", until)
 
     @property
     def share_hash(self) -> str:
         """Return the hash that the jobs of `share` store, or "" if any share matches."""
-        return self.share and share_ids.hash_of(secret_keys.resolve(self.share))
+        return self.share and _hash_of(self.share)
 
     @property
     def typed_share(self) -> str:
         """Return `share` if it is a text, which may be a guess, or else ""."""
         return "" if isinstance(secret_keys.resolve(self.share), StoredKey) else self.share
+
+
+def share_hint(filter: JobFilter) -> str:
+    """Return why a filter may have found nothing, if it has a typed share."""
+    if not filter.typed_share:
+        return ""
+    return gettext(
+        'A share needs its whole name, in its exact case. To find an argument named share, search for "share": 42.'
+    )
+
+
+def _hash_of(share: str) -> str:
+    return share_ids.hash_of(secret_keys.resolve(share))
+
+
+def _split_off_share(text: str) -> tuple[str, str]:
+    """Return ("timeout", "Nordic AS") for `timeout share=Nordic AS` or `share="Nordic AS" timeout`."""
+    for term in _SHARE_TERM.finditer(text):
+        if share := term["rest"] or (term["quoted"] and _unquoted(term["quoted"])):
+            _check_text("share", share)  # An escape may spell a NUL.
+            return f"{text[: term.start()].rstrip()} {text[term.end() :].lstrip()}".strip(), share
+    return text, ""
+
+
+def _unquoted(quoted: str) -> str:
+    with suppress(ValueError):
+        return str(json.loads(quoted))
+    return quoted[1:-1]
 
 
 def _check_text(name: str, given: object) -> None:

@@ -40,7 +40,6 @@ from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
 MAX_PRESELECTED_WORDS: Final = 4
-SHARE: Final = "share"  # "share=42" finds a job by its share, as if that were an argument.
 TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
 
 # A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
@@ -204,7 +203,6 @@ def _masked_keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[Part]:
     limit = job_constraints.get(BoundLimit)
     if limit and limit.share and (share := masked_key(limit.share_name, secrets)) != MASK:
         yield share
-        yield SHARE, share  # Unlike "42", "share=42" does not find the share 420.
 
     if job.message_keys:
         # A workflow may have built a message key from the value of a sensitive step.
@@ -354,10 +352,7 @@ def _sql_patterns_of_pair(name: str, value: Any) -> list[str]:
     item_start = '[[,] ?"?'  # "[" or ",", and perhaps a space and a quotation mark
     # The pattern for a long value covers only its beginning, so it cannot require the item to end there.
     item_end = '"?[],]' if len(text) <= MAX_PRESELECTED_CHARACTERS else ""
-    patterns = [by_name, item_start + _sql_pattern(text) + item_end]
-    if name.casefold() == SHARE:
-        patterns.append(_sql_pattern(f"share_name={text}"))  # the field of the job's constraints
-    return patterns
+    return [by_name, item_start + _sql_pattern(text) + item_end]
 
 
 def _sql_pattern(text: str) -> str:
