@@ -221,6 +221,7 @@ def test_a_stuck_key_is_among_the_first_hundred(admin_client, crowd, has_shares)
 def test_a_key_whose_share_waits_at_its_cap_precedes_keys_without_due_jobs(admin_client, number):
     capped.enqueue("zz", "x"), capped.enqueue("zz", "x")
     wait_24_minutes()
+    execute("UPDATE pgbus_semaphore_slots SET taken_at = now()")  # The share moves, so its key is not stuck.
     add_keys(number)
     assert limited(admin_client)["zz"]["stuck"] == ""
 

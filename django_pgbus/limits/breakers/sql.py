@@ -267,7 +267,7 @@ LOCK_OF_PAUSED_SHARES = Statement(
     SELECT id FROM pgbus_blocked_executions AS job
     WHERE job.waits_for || '' = 'breaker' AND job.id = ANY ({_at_both_ends("%(queue)s::text")})
       AND {share_is_paused("job")}
-    FOR UPDATE SKIP LOCKED
+    FOR UPDATE OF job SKIP LOCKED
     """,
     locks=("blocked_executions",),
 )

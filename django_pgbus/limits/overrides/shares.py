@@ -19,6 +19,7 @@ from django_pgbus.storage.postgres.keys import StoredKey, stored
 from django_pgbus.storage.releases import first_names
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.credentials import is_credential
+from django_pgbus.tasks.lookup import MODULES, autodiscover
 from django_pgbus.tasks.rules import owner_of_rules
 from django_pgbus.tasks.scrubbing import MASK
 from django_pgbus.utils.signatures import read_signature
@@ -65,6 +66,7 @@ def _name(stored_key: str, hash: str, text: str) -> str:
             return limit.share_name
     if isinstance(text, StoredKey):
         return ""  # The row keeps the name that it has.
+    autodiscover(("tasks", *MODULES), send_signal=False)  # A web process may not have imported the key's limit.
     return MASK if any(map(_may_share_by_secret, tenants.declared_limits())) else text[:MAX_SHARE_NAME]
 
 
