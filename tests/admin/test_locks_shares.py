@@ -122,6 +122,21 @@ def test_a_share_without_parked_jobs_never_stands_for_the_whole_key(admin_client
     assert page_context(admin_client, shares_of=share, q=share)["shares"] is not None
 
 
+def test_only_the_started_workflows_of_the_share_are_counted_and_kept(admin_client):
+    fill_slots()
+    *workflows, _plain = enqueue_for("globex", "globex", "acme", "acme")
+    for id in workflows:
+        execute(
+            "INSERT INTO pgbus_steps (job_id, name, kind, number, state, atomic, delivery, started_at) "
+            "VALUES (%s, 'first', 'step', 1, 'done', false, 1, now())",
+            [id],
+        )
+    url = address("discard_parked", key="llm", share="acme")
+    assert open_confirmation(admin_client, url).context["title"] == "Discard 1 parked job?"
+    assert message_texts(confirm(admin_client, url))[1].startswith("1 workflow is kept")
+    assert parked() == workflows
+
+
 def test_discarding_a_whole_key_counts_its_shares(admin_client):
     fill_slots()
     enqueue_for(*range(26), 0)
