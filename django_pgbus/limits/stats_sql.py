@@ -10,7 +10,14 @@ A paused share does not stop its key. `fragments.share_override()` has the form 
 """
 
 from django_pgbus.storage.postgres import Statement
-from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE, first_parked, override, share_override
+from django_pgbus.storage.queues.fragments import (
+    AWAITS_TURN,
+    SHARE,
+    first_parked,
+    levels_with_jobs,
+    override,
+    share_override,
+)
 
 # Find the halted keys, each with the id of the dead letter that holds its slot. Only an ordered job keeps its slot as a dead
 # letter, so only their slots are examined: those of `keys`, or else the first `max_examined_slots`.
@@ -136,17 +143,7 @@ def _shares(pairs: str) -> str:
     ) AS own ON true
     LEFT JOIN LATERAL (SELECT name FROM pgbus_semaphores WHERE key = wanted.key OFFSET 0) AS semaphore ON true
     CROSS JOIN LATERAL (
-        WITH RECURSIVE levels AS (
-            (SELECT queue, priority FROM pgbus_blocked_executions WHERE {waits} ORDER BY queue, priority LIMIT 1)
-            UNION ALL
-            SELECT following.*
-            FROM levels
-            CROSS JOIN LATERAL (
-                SELECT queue, priority FROM pgbus_blocked_executions
-                WHERE {waits} AND (queue, priority) > (levels.queue, levels.priority)
-                ORDER BY queue, priority LIMIT 1
-            ) AS following
-        )
+        {levels_with_jobs("wanted.key")}
         SELECT count(*) AS parked, min(id) AS sample
         FROM (
             SELECT job.id

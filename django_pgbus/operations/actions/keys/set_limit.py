@@ -93,8 +93,7 @@ class SetLimit(Action):
         if data and data.get("choice") in CHOICES:
             return None
         if isinstance(key_stats, ShareStats):
-            cap = key_stats.each if key_stats.override is None else key_stats.override
-            return ConcurrencyLimitForm(data, initial={"to": cap})
+            return ConcurrencyLimitForm(data) if data else None
         if isinstance(key_stats, KeyStats):
             return ConcurrencyLimitForm(data, initial={"to": key_stats.limit})
 
@@ -108,15 +107,15 @@ class SetLimit(Action):
 
     def ask(self, key_stats: KeyStats | RateStats | ShareStats) -> Confirmation:
         """Return the confirmation, with a button for each change that is possible."""
+        if isinstance(key_stats, ShareStats):
+            return share_limit.ask_to_pause(key_stats)
+
         override = _override(key_stats)
         choices = []
         if override.to != PAUSED_LIMIT:
             choices.append(("pause", _("Pause")))
         if override.to is not None:
             choices.append(("restore", _("Restore the declared limit")))
-        if isinstance(key_stats, ShareStats):
-            confirmation = share_limit.ask_for_limit(key_stats)
-            return replace(confirmation, button=self.label, context={**confirmation.context, "choices": choices})
 
         limit, note = limit_texts(key_stats)
         return Confirmation(

@@ -35,22 +35,18 @@ def find(query: Data) -> ShareStats | None:
     )
 
 
-def ask_for_limit(share: ShareStats) -> Confirmation:
-    """Return the confirmation of SET_LIMIT, without its buttons."""
-    declared = "" if share.each is None else formatting.number(share.each)
-    limit = declared if share.override is None else formatting.number(share.override)
-    if share.override is not None:
-        note = gettext("declared: %(limit)s") % {"limit": declared} if declared else gettext("overridden")
-        limit = f"{limit} ({note})"
+def ask_to_pause(share: ShareStats) -> Confirmation:
+    """Return the confirmation of SET_LIMIT. The admin only pauses a share, and the commands do not ask."""
     return Confirmation(
-        title=_("Set the limit of this share"),
+        title=_("Pause this share?"),
         warning=_(
-            "The new limit is the most slots that this share may hold, until it is restored, also after a deploy. "
-            "A limit of 0 pauses the share. Its jobs that already hold a slot still run."
+            "Its jobs get no slot until it is resumed, also after a deploy. Those that already hold one still run."
         ),
         situation=" ".join([_describe_waiting(share), *_stops_of_key(share)]),
         key=share.label,
-        context={"criteria": [(_("Share"), _label(share)), *([(_("Limit"), limit)] if limit else [])]},
+        button=_("Pause"),
+        hidden=[("choice", "pause")],
+        context={"criteria": [(_("Share"), _label(share))]},
     )
 
 
