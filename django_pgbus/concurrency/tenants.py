@@ -45,6 +45,11 @@ def meant_by(key: str) -> str:
     return tenant_keys.prefixed(key) if _is_per_tenant(key) else key
 
 
+def may_give(declared: DeclaredLimit, key: str) -> bool:
+    """Return False if the limit evidently has other keys. `key` may have a tenant's prefix."""
+    return declared.limit.is_per_tenant or _known_start(declared, key) is not None
+
+
 def _is_per_tenant(key: str) -> bool:
     autodiscover(("tasks", *MODULES), send_signal=False)  # A web process may not have imported the key's limit.
     declared = declared_limits()

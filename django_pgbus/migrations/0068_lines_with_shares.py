@@ -78,9 +78,6 @@ BEGIN
         served_last := coalesce(served_by_priority ->> job_priority::text, '');
         owed := coalesce(substring(served_last FROM '[{].*'), '{}');
         served_last := split_part(served_last, '{', 1);
-        IF wanted > 0 AND owed <> '{}' THEN
-            owed_shares := ARRAY(SELECT jsonb_object_keys(owed));
-        END IF;
         fewest := 0;
 
         WHILE fewest IS NOT NULL LOOP  -- for each lap
@@ -88,6 +85,9 @@ BEGIN
             from_share := served_last || chr(1);
             has_wrapped := false;
             fewest_in_next_lap := NULL;
+            IF wanted > 0 AND owed <> '{}' THEN
+                owed_shares := ARRAY(SELECT jsonb_object_keys(owed));
+            END IF;
 
             LOOP  -- for each share
                 this_share := owed_shares[1];
@@ -135,7 +135,7 @@ BEGIN
                             AND id <> ALL (picked) ORDER BY id + 0 LIMIT 1 FOR UPDATE SKIP LOCKED
                         ) AS job
                     );
-                    starts_left := CASE WHEN is_owed THEN (owed ->> this_share)::int ELSE weight END - 1;
+                    starts_left := least(weight, CASE WHEN is_owed THEN (owed ->> this_share)::int END) - 1;
                     owed := owed - this_share;
                     CONTINUE WHEN job_id IS NULL;
                     IF starts_left > 0 THEN

@@ -146,6 +146,25 @@ def test_a_weight_of_three_gives_three_times_the_starts(what, key, shares, end):
     assert len(served) == shares
 
 
+@pytest.mark.parametrize(("to", "weight"), [(5, 3), (6, 3), (4, 2), (8, 5)])
+def test_a_weight_holds_if_the_slots_cannot_be_divided_in_its_ratio(to, weight):
+    set_concurrency_limit("four", to)
+    set_share_weight("four", 0, weight)
+    enqueue(four, [0] * 130 + [1] * 60)
+    served = Counter(starts(120, hand_over))
+    assert served[0] / served[1] == pytest.approx(weight, rel=0.1)
+
+
+def test_a_lowered_weight_ends_the_turn_that_has_begun():
+    set_share_weight("one", 0, 100)
+    enqueue(one, [0] * 20)
+    enqueue(one, [1] * 20)
+    running = hand_over(*hand_over(*start()))
+    set_share_weight("one", 0, None)
+    complete(*running)
+    assert Counter(starts(10, hand_over))[1] >= 4
+
+
 @pytest.mark.parametrize("removal", [None, 1])
 def test_a_removed_weight_leaves_nothing(removal):
     set_share_weight("one", 0, 3)
@@ -327,4 +346,5 @@ def test_a_share_that_may_be_a_secret_is_not_stored(monkeypatch):
     monkeypatch.setitem(task_rules["limit"], one.module_path, rule)
     set_concurrency_limit("secret", 0, share="sk_live_1")
     set_share_weight("secret", "sk_live_1", 2)
-    assert set(LimitOverride.objects.values_list("name", flat=True)) == {MASK, ""}
+    set_concurrency_limit("four", 0, share="Globex")
+    assert set(LimitOverride.objects.values_list("name", flat=True)) == {MASK, "", "Globex"}

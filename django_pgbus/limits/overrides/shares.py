@@ -41,7 +41,7 @@ def store(key: str, share: Share, option: Literal["each", "weight"], value: int 
         sql.REMOVE.tuples(kind=row_kind, key=row_key)
     else:
         # A weight is only ever shown beside the share's jobs, which have its name.
-        name = _name(stored_key, hash, text) if option == "each" else ""
+        name = _name(key, stored_key, hash, text) if option == "each" else ""
         sql.SET.tuples(kind=row_kind, key=row_key, name=name, value=int(value), period=None)
 
     if option == "each" and value != 0:  # A slot may be free that the share could not have.
@@ -59,7 +59,7 @@ def _refuse_key_without_shares(key: str) -> None:
                 )
 
 
-def _name(stored_key: str, hash: str, text: str) -> str:
+def _name(key: str, stored_key: str, hash: str, text: str) -> str:
     """Return the name that operators see while the share has no job. Only an enqueue knows whether it has a secret."""
     for (constraints,) in sql.WAITING_JOB_OF_SHARE.tuples(key=stored_key, share=hash):
         if limit := parse_or_empty(constraints).get(BoundLimit):
@@ -67,7 +67,9 @@ def _name(stored_key: str, hash: str, text: str) -> str:
     if isinstance(text, StoredKey):
         return ""  # The row keeps the name that it has.
     autodiscover(("tasks", *MODULES), send_signal=False)  # A web process may not have imported the key's limit.
-    return MASK if any(map(_may_share_by_secret, tenants.declared_limits())) else text[:MAX_SHARE_NAME]
+    is_hashed = key == stored_key and key.startswith("sha256:")  # Any limit may have given such a key.
+    limits = [declared for declared in tenants.declared_limits() if is_hashed or tenants.may_give(declared, key)]
+    return MASK if any(map(_may_share_by_secret, limits)) else text[:MAX_SHARE_NAME]
 
 
 def _may_share_by_secret(declared: tenants.DeclaredLimit) -> bool:
