@@ -128,8 +128,9 @@ def share_hint(filter: JobFilter) -> str:
     if not filter.typed_share:
         return ""
     return gettext(
-        'A share needs its whole name, in its exact case. To find an argument named share, search for "share": 42.'
-    )
+        "A share needs its whole name, in its exact case. If other words follow, write %(quoted)s. To find an argument "
+        "named share, search for %(argument)s."
+    ) % {"quoted": 'share="42" invoice', "argument": '"share": 42'}
 
 
 def _hash_of(share: str) -> str:
