@@ -157,7 +157,7 @@ def test_a_share_that_only_holds_a_slot_keeps_its_name_when_it_is_paused():
     ("command", "code", "advice"),
     [
         (["pause", "--key", "model", "--share", "Acme"], 1, "--force"),
-        (["pause", "--key", "modle", "--share", "acme"], 1, "key is not in use"),
+        (["pause", "--key", "modelx", "--share", "acme"], 1, "key is not in use"),
         (["limit", "concurrency", "model", "2", "--share", "acme "], 1, "--force"),
         (["resume", "--key", "model", "--share", "Acme"], 1, "matches 0 jobs"),
         (["resume", "--key", "model", "--share", "acme"], 1, "not paused"),
