@@ -131,9 +131,9 @@ PROGRESS_OF_GROUP = Statement(
     SELECT groups.stream_id, groups.created_at, cursors.claimed, groups.paused_at IS NOT NULL AS is_paused,
            to_regclass('pgbus_stream_' || groups.stream_id) IS NOT NULL AS has_log,
            to_jsonb(cursors) ->> 'advanced_at' IS NOT NULL
-               OR EXISTS (SELECT FROM pgbus_stream_leases WHERE group_id = groups.id)
-               OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id)
-               OR EXISTS (SELECT FROM pgbus_stream_routed WHERE group_id = groups.id) AS has_worked
+               OR EXISTS (SELECT FROM pgbus_stream_leases WHERE group_id = groups.id OFFSET 0)
+               OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id OFFSET 0)
+               OR EXISTS (SELECT FROM pgbus_stream_routed WHERE group_id = groups.id OFFSET 0) AS has_worked
     FROM pgbus_stream_groups AS groups
     JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
     JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
