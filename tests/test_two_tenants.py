@@ -48,6 +48,8 @@ EVENT, TOPIC, LEDGER = UUID(int=1), "eventful.once", "ledger"
 IDS, UNIQUE, MESSAGES, EVENTS, STEPS = "Job and batch ids", "Uniqueness", "message keys", "event ids", "Step names"
 SCHEDULES, LIMITS, OWN_LIMITS, STREAMS, QUEUES = "Schedule", "breaker keys", "per_tenant=True", "Stream names", "Queues"
 
+SHARES = "Shares"
+
 
 def public_functions():
     """Return {path: (function, its async version or None)} for those in the API reference that have such a parameter."""
@@ -219,6 +221,11 @@ def overrides_after(f, *args):
     return models.LimitOverride.objects.count()
 
 
+def changes_a_weight(f):
+    before = models.LimitOverride.objects.count()
+    return overrides_after(f, "model", 7, None) < before
+
+
 def wakes(f, id):
     f("k")
     testing.run_enqueued()
@@ -338,6 +345,7 @@ PROBES = {
     "concurrency.release": limits(lambda f, key, _: f(key)),
     "concurrency.discard_parked": limits(lambda f, key, _: f(key)),
     "set_concurrency_limit": limits(lambda f, key, jobs: lets_run(f, key, jobs[1])),
+    "set_share_weight": [(SHARES, lambda f: f("model", 7, 3), lambda f, _: changes_a_weight(f))],
     "set_rate_limit": [
         (LIMITS, lambda f: f("of all tenants", 0), lambda f, _: overrides_after(f, "of all tenants", 0) == 1)
     ],
