@@ -20,7 +20,7 @@ from unittest import mock
 import pytest
 from django.utils import timezone
 
-from django_pgbus import JobNotUnique, pause_queue, publish
+from django_pgbus import JobNotUnique, pause_queue, publish, set_concurrency_limit
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Archived, DeadLetter, EntryException, Message, QueueState, Slot, Subscription, Worker
@@ -90,6 +90,11 @@ def charge(card):
 @limits_concurrency(to=1, key=lambda order: f"order-{order}")
 @task
 def import_order(order): ...
+
+
+@limits_concurrency(to=6, key="llm", share_by=lambda customer: customer, each=1)
+@task
+def summarize(customer): ...
 
 
 @ensures_uniqueness(key=lambda token: f"account-{token}")
@@ -236,6 +241,15 @@ def stuck_key(shop):
     return SimpleNamespace(holder=holder, parked=parked)
 
 
+@pytest.fixture
+def shares(shop):
+    """Return the ids of each customer's six jobs. The first holds a slot, and the others are parked."""
+    return {
+        customer: [constrained.enqueue(shop.summarize, customer) for _ in range(6)]
+        for customer in ("Nordic AS", "Nordic")
+    }
+
+
 def set_status(entry):
     if entry.payload in failing_payloads:
         raise LookupError("The order is missing.")
@@ -295,6 +309,12 @@ def test_a_dead_letter_is_retried(dead_letter, command):
     run(command, {"129": dead_letter})
     run_burst()
     assert Archived.objects.get(id=dead_letter).outcome == "succeeded"
+
+
+@commands(ADMIN, "cancel --share *")
+def test_the_jobs_of_one_share_are_cancelled(shares, command):
+    run(command)
+    assert sorted(Archived.objects.values_list("id", flat=True)) == shares["Nordic AS"]
 
 
 @commands(ADMIN, "rerun --task *")
@@ -471,7 +491,7 @@ def test_jobs_are_found_by_an_argument(shop, command):
     assert {job["id"] for job in document(*shlex.split(command))["jobs"]} == job_ids
 
 
-@commands(STUCK_JOBS, "show")
+@commands_of({LIMITS: ["show"], STUCK_JOBS: ["show"]})
 def test_a_parked_job_names_its_key_and_holder(stuck_key, command):
     output = run(f"{command} {stuck_key.parked[0]}")
     assert "order-4711" in output
@@ -517,6 +537,34 @@ def test_the_declared_limit_is_restored(shop, stuck_key, command):
     run(command)
     job_id = constrained.enqueue(shop.import_order, 4711)
     assert constrained.parked() == [job_id]
+
+
+@commands(STUCK_JOBS, "pause --key llm --share *")
+def test_a_paused_share_gets_no_slot(shares, command):
+    run(command)
+    run_burst()
+    assert constrained.parked() == shares["Nordic AS"][1:]
+
+
+@commands(STUCK_JOBS, "resume --key llm --share *")
+def test_a_resumed_share_runs_again(shares, command):
+    set_concurrency_limit("llm", 0, share="Nordic AS")
+    run_burst()
+    run(command)
+    run_burst()
+    assert Archived.objects.filter(outcome="succeeded").count() == 12
+
+
+@commands(STUCK_JOBS, "limit concurrency llm 5 --share *")
+def test_one_share_gets_a_higher_cap(shares, command):
+    run(command)
+    assert sorted(constrained.slots()) == [*shares["Nordic AS"][:5], shares["Nordic"][0]]
+
+
+@commands(STUCK_JOBS, "locks")
+def test_a_paused_share_without_jobs_is_listed(shop, command):
+    set_concurrency_limit("llm", 0, share="Nordic AS")
+    assert "Nordic AS" in run(command)
 
 
 @commands(STUCK_JOBS, "cancel 130 --force")
