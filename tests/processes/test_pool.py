@@ -99,7 +99,7 @@ def test_a_group_of_one_is_serial_and_in_order_across_pools(runworker, holding):
 def test_a_task_that_is_imported_late_gets_a_process_with_a_pool(runworker):
     """The module is not an app's `tasks`, so the first process starts without a template."""
     jobs = [pool_tasks.in_child.enqueue(), pool_tasks.anywhere.enqueue()]
-    assert runworker("--burst").wait() == 0
+    assert runworker("--burst").wait(120) == 0  # Three processes start, one after another.
     assert [(result(job)["is_main"], archived(job.id)["attempts"]) for job in jobs] == [(True, 1), (False, 1)]
 
 
