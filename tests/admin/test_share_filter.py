@@ -30,14 +30,14 @@ NAMES = ["Nordic AS", "Nordic", "nordic as", "Nordic AS ", "42", "420", 'Ö "&" 
 PARKED = "blockedexecution"
 
 
-@limits_concurrency(to=1, key="vendor", share_by=lambda customer, **options: customer)
+@limits_concurrency(to=1, key="filtered-vendor", share_by=lambda customer, **options: customer)
 @task
 def call(customer, *, fails=False, **options):
     if fails:
         raise ValueError
 
 
-@limits_concurrency(to=1, key="vendor", share_by=lambda token, prefix="c": f"{prefix}-{token}")
+@limits_concurrency(to=1, key="filtered-vendor", share_by=lambda token, prefix="c": f"{prefix}-{token}")
 @task(sensitive=("token",))
 def log_in(token, prefix="c"): ...
 
@@ -186,7 +186,7 @@ def test_a_right_guess_does_not_lengthen_the_search(monkeypatch):
 
 
 def test_what_cannot_apply_a_share_refuses_it(admin_client):
-    set_concurrency_limit("vendor", 0)
+    set_concurrency_limit("filtered-vendor", 0)
     waiter = enqueue(call, "a")
     for arguments, problem in (
         (["--share", ""], "must not be empty"),

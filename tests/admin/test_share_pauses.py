@@ -72,7 +72,7 @@ def test_the_admin_sets_and_restores_the_limit_of_a_share(admin_client):
     *_, last = enqueue_for("acme", "acme", "acme")
     confirm(admin_client, "set_limit", {"to": 2}, share="acme")
     assert list(parked()) == [last]
-    assert "2 (declared: 1)" in admin_client.get(address("set_limit", key="model", share="acme")).text
+    assert LimitOverride.objects.get().value == 2
     assert "already" in confirm(admin_client, "set_limit", {"to": 2}, share="acme")
 
     confirm(admin_client, "set_limit", {"choice": "restore"}, share="acme")

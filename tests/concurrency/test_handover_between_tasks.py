@@ -16,8 +16,10 @@ from tests.support.queueing import COMMITTED, claim, state
 
 pytestmark = COMMITTED
 
-limit = limits_concurrency(to=1, key="vendor")
-limit_with_shares = limits_concurrency(to=1, key="vendor", share_by=lambda customer: customer)
+# One key with and without shares, as during a deploy. The system checks refuse that for a constant key.
+KEY = "vendor"
+limit = limits_concurrency(to=1, key=lambda customer: KEY)
+limit_with_shares = limits_concurrency(to=1, key=lambda customer: KEY, share_by=lambda customer: customer)
 breaker = circuit_breaker(key=lambda customer: f"vendor-{customer}", on=ConnectionError, after=2)
 
 
@@ -47,7 +49,7 @@ def guarded(customer): ...
 def unique(customer): ...
 
 
-@limits_concurrency(to=1, key="vendor", on_retry="release")
+@limits_concurrency(to=1, key=lambda customer: KEY, on_retry="release")
 @task
 def releasing(customer): ...
 

@@ -53,7 +53,7 @@ def in_shares(to, key, **options):
     return limits_concurrency(to=to, key=key, share_by=lambda customer: customer, **options)
 
 
-@in_shares(1, "one")
+@in_shares(1, "single-slot")
 @task
 def one(customer):
     RAN.append(customer)
@@ -97,7 +97,7 @@ def keyless(): ...
 
 
 @limits_concurrency(to=2, key="events", share_by=lambda event: event.payload)
-@subscribe("overrides.happened")
+@subscribe("overrides.seen")
 def handle(event):
     RAN.append(event.payload)
 
@@ -134,7 +134,7 @@ def promote(run):
 
 
 @pytest.mark.parametrize("end", [hand_over, promote])
-@pytest.mark.parametrize(("what", "key", "shares"), [(one, "one", 2), (four, "four", 6), (four, "four", 50)])
+@pytest.mark.parametrize(("what", "key", "shares"), [(one, "single-slot", 2), (four, "four", 6), (four, "four", 50)])
 def test_a_weight_of_three_gives_three_times_the_starts(what, key, shares, end):
     count = max(120, 4 * shares)
     enqueue(what, [customer for customer in range(shares) for _ in range(2 * count // shares + 10)])
@@ -156,19 +156,19 @@ def test_a_weight_holds_if_the_slots_cannot_be_divided_in_its_ratio(to, weight):
 
 
 def test_a_lowered_weight_ends_the_turn_that_has_begun():
-    set_share_weight("one", 0, 100)
+    set_share_weight("single-slot", 0, 100)
     enqueue(one, [0] * 20)
     enqueue(one, [1] * 20)
     running = hand_over(*hand_over(*start()))
-    set_share_weight("one", 0, None)
+    set_share_weight("single-slot", 0, None)
     complete(*running)
     assert Counter(starts(10, hand_over))[1] >= 4
 
 
 @pytest.mark.parametrize("removal", [None, 1])
 def test_a_removed_weight_leaves_nothing(removal):
-    set_share_weight("one", 0, 3)
-    set_share_weight("one", 0, removal)
+    set_share_weight("single-slot", 0, 3)
+    set_share_weight("single-slot", 0, removal)
     enqueue(one, [0, 1] * 10)
     assert Counter(starts(10, hand_over)) == {0: 5, 1: 5}
     assert not LimitOverride.objects.exists()
@@ -176,7 +176,7 @@ def test_a_removed_weight_leaves_nothing(removal):
 
 def test_caps_and_priorities_win_over_a_weight():
     set_share_weight("capped", "big", 100)
-    set_share_weight("one", "big", 100)
+    set_share_weight("single-slot", "big", 100)
     enqueue(capped, ["big"] * 3)
     assert Slot.objects.count() == 1
 
@@ -188,7 +188,7 @@ def test_caps_and_priorities_win_over_a_weight():
 
 def test_a_weight_is_rolled_back_with_its_transaction():
     with transaction.atomic():
-        set_share_weight("one", 0, 3)
+        set_share_weight("single-slot", 0, 3)
         transaction.set_rollback(True)
     assert not LimitOverride.objects.exists()
 
@@ -238,15 +238,15 @@ def test_a_handler_obeys_a_pause():
     async_to_sync(aset_concurrency_limit)("events", 0, share="a")
     async_to_sync(aset_share_weight)("events", "a", 2)
     for customer in "ab":
-        publish("overrides.happened", customer)
+        publish("overrides.seen", customer)
     deliver_published()
     assert RAN == ["b"]
 
 
 def test_a_released_job_does_not_wait_for_a_paused_share():
     job, _ = one.enqueue("a"), one.enqueue("paused")
-    set_concurrency_limit("one", 0, share="paused")
-    concurrency.release("one")
+    set_concurrency_limit("single-slot", 0, share="paused")
+    concurrency.release("single-slot")
     for _ in range(2):
         make_parked_due(int(job.id))
         recover.move_due(["default"])
@@ -287,7 +287,7 @@ def wait_for_hours():
     Slot.objects.update(taken_at=Now() - timedelta(hours=2))
 
 
-@pytest.mark.parametrize(("what", "key"), [(one, "one"), (capped, "capped")])
+@pytest.mark.parametrize(("what", "key"), [(one, "single-slot"), (capped, "capped")])
 @pytest.mark.parametrize("holder", ["paused", "other"])
 def test_a_pause_makes_no_key_stuck(what, key, holder):
     what.enqueue(holder)
@@ -299,10 +299,10 @@ def test_a_pause_makes_no_key_stuck(what, key, holder):
 
 def test_a_pause_hides_no_stuck_key():
     one.enqueue("hangs")
-    set_concurrency_limit("one", 0, share="paused")
+    set_concurrency_limit("single-slot", 0, share="paused")
     enqueue(one, ["paused"] * 30 + ["waits"])
     wait_for_hours()
-    assert [key.label for key in locks.stuck_keys()] == ["one"]
+    assert [key.label for key in locks.stuck_keys()] == ["single-slot"]
 
 
 def test_a_share_is_stuck_at_its_own_cap():
@@ -319,16 +319,16 @@ def test_a_share_is_stuck_at_its_own_cap():
 @pytest.mark.parametrize("weight", [0, 101, 1.5, True, "3"])
 def test_an_invalid_weight_is_refused(weight, django_assert_num_queries):
     with django_assert_num_queries(0), pytest.raises(ValueError, match="weight"):
-        set_share_weight("one", "a", weight)
+        set_share_weight("single-slot", "a", weight)
 
 
 @pytest.mark.parametrize("share", [None, "", True, 1.0, "a\0"])
 def test_an_invalid_share_is_refused(share, django_assert_num_queries):
     with django_assert_num_queries(0):
         with pytest.raises(ValueError, match="share"):
-            set_share_weight("one", share, 2)
+            set_share_weight("single-slot", share, 2)
         with pytest.raises(ValueError, match="share"):
-            set_concurrency_limit("one", 0, share=share)
+            set_concurrency_limit("single-slot", 0, share=share)
 
 
 @pytest.mark.parametrize("key", ["plain", keyless.module_path])

@@ -478,7 +478,7 @@ def test_under_trace_a_share_and_a_remote_key_refuse_a_shifted_call(settings):
         "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
         "REMOTES": {"warehouse": {"DATABASES": ["east"]}},
     }
-    shared = limits_concurrency(to=2, key="gateway", share_by=lambda order: f"{order}")(task(refund.func))
+    shared = limits_concurrency(to=2, key="traced-refunds", share_by=lambda order: f"{order}")(task(refund.func))
     with pytest.raises(InvalidKey, match=r"share_by.*by keyword"):
         shared.enqueue(7, "USD")
     with pytest.raises(InvalidKey, match="by keyword"):

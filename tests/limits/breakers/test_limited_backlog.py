@@ -36,8 +36,8 @@ pytestmark = [pytest.mark.usefixtures("long_server_uptime"), pytest.mark.django_
 DOWN: set[str] = set()
 SENT: list[int] = []
 
-limit = limits_concurrency(to=2, key="vendor")
-limit_with_shares = limits_concurrency(to=2, key="vendor", share_by=lambda customer: customer)
+limit = limits_concurrency(to=2, key="mailer")
+limit_with_shares = limits_concurrency(to=2, key="mailer-with-turns", share_by=lambda customer: customer)
 breaker = circuit_breaker(key=lambda service: service, on=ConnectionError)
 
 
@@ -163,7 +163,7 @@ def test_after_the_outage_the_backlog_waits_for_its_slots_at_once():
     enqueue(send, range(50))
     run_enqueued(raise_failures=False)
     assert state.resume("down")
-    assert (waits(), Slot.objects.count(), Message.objects.count()) == ({("semaphore", "vendor")}, 2, 2)
+    assert (waits(), Slot.objects.count(), Message.objects.count()) == ({("semaphore", "mailer")}, 2, 2)
 
 
 @pytest.mark.parametrize("page_size", [7, 1000])
@@ -173,7 +173,7 @@ def test_after_the_outage_the_jobs_run_in_their_order(page_size, monkeypatch):
     enqueue(fetch, range(15, 30))
     run_enqueued(raise_failures=False)
     DOWN.clear()
-    set_concurrency_limit("vendor", 1)  # Two jobs that hold slots may start in either order.
+    set_concurrency_limit("mailer", 1)  # Two jobs that hold slots may start in either order.
     state.resume("down")
     assert run_burst(threads=1) == 0
     assert (SENT, Archived.objects.count()) == (list(range(30)), 30)

@@ -47,7 +47,7 @@ def holding():
     fail()
 
 
-@limits_concurrency(to=4, key="vendor")
+@limits_concurrency(to=4, key="service-with-four-slots")
 @task
 def holding_one_of_four():
     fail()
