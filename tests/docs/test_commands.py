@@ -562,8 +562,11 @@ def test_one_share_gets_a_higher_cap(shares, command):
 
 
 @commands(STUCK_JOBS, "locks")
-def test_a_paused_share_without_jobs_is_listed(shop, command):
+def test_a_paused_share_without_jobs_is_listed(shares, command):
     set_concurrency_limit("llm", 0, share="Nordic AS")
+    run('cancel --share "Nordic AS"')
+    run_burst()
+    assert not Message.objects.exists()
     assert "Nordic AS" in run(command)
 
 
