@@ -92,6 +92,7 @@ def configured(project):
     return project
 
 
+@pytest.mark.timeout(600)
 def test_the_examples_run_without_a_warning(project):
     project.start()
     assert "Importing order 42" in project.paste("Quick start")

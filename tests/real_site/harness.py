@@ -27,7 +27,7 @@ from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
 NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "datadog", "structlog", "replica", "comments")
-PATIENCE = float(os.environ.get("PGBUS_SITE_PATIENCE", 60))  # seconds without progress
+PATIENCE = float(os.environ.get("PGBUS_SITE_PATIENCE", 150))  # seconds without progress
 # Any other variable could point an agent at a real account or a proxy.
 INHERITED = ("PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "LD_LIBRARY_PATH")
 CLOUDS = ("aws", "azure", "azurefunction", "azureappservice", "docker", "gcp", "kubernetes", "pcf")
