@@ -274,12 +274,10 @@ def _lock_candidates(key: str, state: State | None = None) -> list[Any]:
         candidates = _least_failed(key, state)
         queues = [job.queue for job in candidates if job.is_share_paused]
         if not queues:
-            break
+            return candidates
         for queue in queues:
             _await_slots([id for (id,) in sql.LOCK_OF_PAUSED_SHARES.tuples(key=key, queue=queue, reach=JOBS_PER_PAGE)])
-    else:
-        candidates = _least_failed(key, state)
-    return candidates
+    return _least_failed(key, state)
 
 
 def _least_failed(key: str, state: State) -> list[Any]:

@@ -366,9 +366,8 @@ def paused_shares(search: Search = ALL, limit: int = MAX_KEYS) -> list[ShareStat
     """Return the paused shares of the keys that `search` finds, even if neither a share nor its key has a job."""
     keys = search.keys
     listed = limit_stats.paused_shares(keys, limit)
-    if (
-        keys and search.preselected_keys and len(listed) < limit
-    ):  # An idle key is in none of the tables that were searched.
+    # An idle key is in none of the tables that were searched.
+    if keys and search.preselected_keys and len(listed) < limit:
         listed += [share for share in limit_stats.paused_shares(None, limit) if share.key not in keys]
     return _masked_shares(listed, search)[:limit]
 
@@ -415,17 +414,11 @@ def _masked_shares(listed: Sequence[ShareStats], search: Search) -> list[ShareSt
     """Mask the names of each share and its key as its `sample` job does. Keep those whose key `search` accepts."""
     jobs = job_columns([share.sample for share in listed if share.sample], "id", "task", "constraints")
     masked = masked_constraints(jobs)
-    of_jobs = {
-        id: (limit.share_name, shares.cap_of(task, limit))
-        for id, task, text in jobs
-        if (limit := shares.limit_with_share(masked.get(id, text)))
+    name_by_job = {
+        id: limit.share_name for id, _task, text in jobs if (limit := shares.limit_with_share(masked.get(id, text)))
     }
-
-    def named(share: ShareStats) -> ShareStats:
-        name, each = of_jobs.get(share.sample, (share.share_name, None))
-        return replace(share, share_name=name, each=each)
-
-    return _mask_and_filter([named(share) for share in listed], lambda share: [share.sample], search)
+    named = [replace(share, share_name=name_by_job.get(share.sample, share.share_name)) for share in listed]
+    return _mask_and_filter(named, lambda share: [share.sample], search)
 
 
 def set_share_limit(share: ShareStats, to: int | None) -> None:

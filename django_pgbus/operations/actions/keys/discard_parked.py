@@ -20,6 +20,7 @@ from django_pgbus.limits.concurrency_stats import KeyStats, ListedShare
 from django_pgbus.limits.stats import repair_of_halt
 from django_pgbus.operations.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.operations.actions.jobs import losses
+from django_pgbus.operations.actions.keys import share_limit
 from django_pgbus.operations.actions.keys.base import VIEW_LIMITED, logged_as, parse_seen_at
 from django_pgbus.operations.reporting import formatting, parked_summary, shares
 from django_pgbus.operations.reporting import keys as key_names
@@ -57,7 +58,7 @@ class DiscardParked(Action):
         # The admin can select several keys, whereas the command takes one.
         texts = query.getlist("key") if isinstance(query, QueryDict) else [query["key"]]
         keys = [key for key in key_names.named_concurrency_keys(texts) if key.parked]
-        if query.get("share") is None:  # An empty or unknown share must not stand for the whole key.
+        if not share_limit.is_asked_for(query):
             return Selection(keys) if keys else None
 
         found = shares.find_share(query["share"], [key.key for key in keys]) if len(texts) == 1 else []
@@ -111,9 +112,8 @@ class DiscardParked(Action):
         discarded = 0
         kept_workflows = 0
         for key in keys:
-            if (
-                _started_workflows(key, selection.share_hash) == key.parked
-            ):  # All its parked jobs are kept, so there is nothing to log.
+            if _started_workflows(key, selection.share_hash) == key.parked:
+                # All its parked jobs are kept, so there is nothing to log.
                 kept_workflows += key.parked.number
                 continue
             started = gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to}

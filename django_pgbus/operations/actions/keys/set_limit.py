@@ -178,8 +178,8 @@ def _limits_of_shares(key: KeyStats | RateStats, to: int | None) -> list[str]:
     return sentences
 
 
-def _override(key: KeyStats | RateStats | ShareStats) -> _Override:
-    if isinstance(key, KeyStats | ShareStats):
+def _override(key: KeyStats | RateStats) -> _Override:
+    if isinstance(key, KeyStats):
         return _Override(to=key.override, per=None)
     if key.override:
         return _Override(to=key.override.to, per=key.override.per)
