@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 
 from django_pgbus import (
+    CircuitBreaker,
     InvalidKey,
     Limit,
     concurrency,
@@ -179,6 +180,8 @@ def test_an_older_job_gains_the_key_of_its_own_tenant():
 
 @pytest.fixture
 def declare(monkeypatch):
+    monkeypatch.setattr(checks, "breakers", {})
+
     def declare(of_task, of_handler=None):
         declared = [tenants.DeclaredLimit(TASKS, "a.task", of_task)]
         if of_handler:
@@ -239,7 +242,8 @@ def test_a_pattern_has_only_text_that_every_key_has(key, pattern):
         ({"key": account, "ordered": True, "per_tenant": True}, False),
         ({"key": account, "ordered": True, "per_tenant": False}, False),
         ({"key": account}, False),
-        ({"key": "gateway", "ordered": True}, False),
+        ({"key": "gateway", "ordered": True}, True),
+        ({"on_conflict": "discard"}, True),
     ],
 )
 def test_a_limit_that_can_halt_or_drop_must_say_whether_tenants_share_it(declare, settings, options, is_refused):
@@ -248,6 +252,38 @@ def test_a_limit_that_can_halt_or_drop_must_say_whether_tenants_share_it(declare
     assert [error.id for error in checks.check_tenants()] == ["pgbus.E045"] * is_refused
     settings.PGBUS = {}
     assert not list(checks.check_tenants())
+
+
+@pytest.mark.parametrize(
+    ("options", "is_refused"),
+    [
+        ({"key": account}, True),
+        ({"key": account, "per_tenant": False}, False),
+        ({"key": "gateway"}, False),
+        ({}, False),
+    ],
+)
+def test_a_breaker_with_a_key_function_must_say_whether_tenants_share_it(declare, settings, options, is_refused):
+    settings.PGBUS = {"MIDDLEWARE": [TENANT_MIDDLEWARE]}
+    declare(Limit(to=1))
+    checks.breakers["shop.deliver"] = CircuitBreaker(on=OSError, **options)
+    assert [error.id for error in checks.check_tenants()] == ["pgbus.E045"] * is_refused
+
+
+@task(breaker=CircuitBreaker(on=OSError, key=lambda id: f"hook-{id}", after=1, per_tenant=True), max_attempts=1)
+def deliver(id):
+    if Tenant.selected == "acme":
+        raise OSError
+    ran.append(Tenant.selected)
+
+
+def test_one_tenants_open_breaker_parks_no_job_of_another():
+    for tenant in ("acme", "acme", "globex", None):
+        with inside(tenant):
+            deliver.enqueue(1)
+    run_enqueued(raise_failures=False)
+    assert ran == ["globex", None]
+    assert BlockedExecution.objects.filter(key="acme:hook-1").exists()
 
 
 @pytest.mark.parametrize("per_tenant", [True, False, None])

@@ -12,7 +12,7 @@ from django.utils.translation import ngettext
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.storage.jobs.constraints import Bound, Chore, Formats, Texts
 from django_pgbus.tasks.policy import ExceptionClasses
-from django_pgbus.tasks.rules import Key, Rule, count_problem
+from django_pgbus.tasks.rules import Key, Rule, count_problem, per_tenant_problem
 from django_pgbus.utils.durations import as_seconds
 from django_pgbus.utils.reprs import short_repr
 
@@ -33,6 +33,8 @@ class CircuitBreaker(Rule):
         is called once, when the job is enqueued. With None, all jobs of the task share one key.
     after: how many consecutive failures open the breaker, at least 1.
     at_most: the longest wait between two tests, in seconds or as a timedelta.
+    per_tenant: whether each tenant of django-tenants has its own breakers. Tenants share them unless this is True. With
+        django-tenants, a breaker that has a key function must give True or False.
     """
 
     option = "breaker"
@@ -45,6 +47,12 @@ class CircuitBreaker(Rule):
     key: Key | None = None
     after: int = 5
     at_most: float | timedelta = 300
+    per_tenant: bool | None = None
+
+    @property
+    def is_per_tenant(self) -> bool:
+        """Return whether each tenant has its own keys."""
+        return bool(self.per_tenant)
 
     @property
     def longest_wait(self) -> float:
@@ -66,7 +74,7 @@ class CircuitBreaker(Rule):
             )
         if not FIRST_WAIT_SECONDS <= (as_seconds(self.at_most) or 0) <= MAX_WAIT_SECONDS:
             return f"at_most must be from 1 second to 1 day, as a number or a timedelta, got {short_repr(self.at_most)}"
-        return count_problem("after", self.after, MAX_AFTER)
+        return count_problem("after", self.after, MAX_AFTER) or per_tenant_problem(self.per_tenant)
 
     def bind(self, key: str, name: str) -> BoundBreaker:
         """Return the rule as it is stored with a job."""

@@ -21,7 +21,12 @@ SUPPORTED: Final = BoundBreaker.requires
 
 
 def circuit_breaker(
-    *bare: Any, on: ExceptionClasses = (), key: Key | None = None, after: int = 5, at_most: float | timedelta = 300
+    *bare: Any,
+    on: ExceptionClasses = (),
+    key: Key | None = None,
+    after: int = 5,
+    at_most: float | timedelta = 300,
+    per_tenant: bool | None = None,
 ) -> Callable[[T], T]:
     """
     Park the jobs of a key after `after` consecutive failures that match `on`, or after one TryLater, across all workers.
@@ -31,8 +36,9 @@ def circuit_breaker(
     `at_most`.
 
     `on` is required. `key` is a string, or a function that builds one from the task's arguments. Without it, all jobs of the
-    task share one breaker. Invalid options raise InvalidTask when the task is declared.
+    task share one breaker. See `CircuitBreaker` for `per_tenant`. Invalid options raise InvalidTask when the task is
+    declared.
     """
     if bare:  # Without parentheses, @circuit_breaker passes the decorated function here.
         raise InvalidTask("circuit_breaker takes keyword arguments only. Write @circuit_breaker(on=ConnectionError).")
-    return decorator_for(CircuitBreaker(on=on, key=key, after=after, at_most=at_most))
+    return decorator_for(CircuitBreaker(on=on, key=key, after=after, at_most=at_most, per_tenant=per_tenant))
