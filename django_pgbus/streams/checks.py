@@ -60,5 +60,22 @@ def check_tenants() -> Iterator[CheckMessage]:
             )
 
 
+def check_shared_by_tenants() -> Iterator[CheckMessage]:
+    """Yield an error for each stream whose readers may expect only their own tenant's entries."""
+    if not tenant_keys.has_django_tenants():
+        return
+    # `check_tenants()` asks each consumer. A relay is not asked, so it confirms nothing.
+    consumed = {consumer.stream for consumer in list(consumers.values()) if not hasattr(consumer.func, "relay")}
+    for name, stream in sorted(streams.items()):
+        if stream.has_stream_object and not stream.is_shared_by_tenants and name not in consumed:
+            yield Error(
+                f"The stream {name!r} does not have per_tenant=False. Entries have no tenant, so read() and live "
+                "updates show those of all tenants.",
+                hint='Append "tenant": connection.schema_name in the payload, and skip the entries of other tenants '
+                "where you read them. Then pass per_tenant=False to Stream().",
+                id="pgbus.E046",
+            )
+
+
 # `tasks/checks.py` runs these once it has imported the project's modules, which fills the registries that they read.
-CHECKS_AFTER_IMPORTS: Final = (check_names, check_retention, check_tenants)
+CHECKS_AFTER_IMPORTS: Final = (check_names, check_retention, check_tenants, check_shared_by_tenants)

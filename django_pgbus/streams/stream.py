@@ -20,7 +20,7 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from typing import Any, Final, TypeGuard
+from typing import Any, Final, Literal, TypeGuard
 
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError
@@ -66,6 +66,7 @@ class Declared:
     module: str = field(default="", compare=False)
     # True if the retention is a bare number so small that days were probably meant. A system check warns of it.
     may_mean_days: bool = field(default=False, compare=False)
+    is_shared_by_tenants: bool = field(default=False, compare=False)  # True if a Stream() has per_tenant=False.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,6 +86,16 @@ class Lag:
 streams: dict[str, Declared] = {}
 
 
+def per_tenant_problem(value: object) -> str | None:
+    """Return an error message unless this is a valid `per_tenant` of a stream or a consumer."""
+    if value is None or value is False:
+        return None
+    return (
+        f"per_tenant must be False, because entries have no tenant, got {short_repr(value)}. Put the tenant in the "
+        "entry's payload, and select or compare it where you read the entry."
+    )
+
+
 class Stream:
     """
     An ordered, append-only log of entries that any number of consumer groups can read.
@@ -95,16 +106,28 @@ class Stream:
         While the workers of several releases run, the longest one applies.
     partition_size: the number of positions in each partition, by default 10,000,000. Retention drops whole partitions.
         The size is fixed when the stream is created.
+    per_tenant: with django-tenants, pass False to confirm that all tenants read and write the same entries, unless one of
+        the stream's consumers confirms it.
 
     Invalid arguments raise InvalidStream.
     """
 
-    def __init__(self, name: str, *, retention: float | timedelta | None = UNSET, partition_size: int = UNSET) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        retention: float | timedelta | None = UNSET,
+        partition_size: int = UNSET,
+        per_tenant: Literal[False] | None = None,
+    ) -> None:
         declared = Declared(
             name=check_stream_name(name),
             retention=_checked_retention(name, retention),
             partition_size=_checked_size(name, partition_size),
         )
+
+        if problem := per_tenant_problem(per_tenant):
+            raise InvalidStream(problem)
 
         earlier = streams.get(name, declared)
 
@@ -117,6 +140,7 @@ class Stream:
             declared,
             module=module,
             may_mean_days=earlier.may_mean_days or looks_like_days(retention),
+            is_shared_by_tenants=earlier.is_shared_by_tenants or per_tenant is False,
             retention=_merge_option(name, "retention", earlier.retention, declared.retention),
             partition_size=_merge_option(name, "partition_size", earlier.partition_size, declared.partition_size),
         )

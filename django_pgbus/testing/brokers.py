@@ -58,7 +58,7 @@ def declare_remotes() -> None:
     """
     declare()
     for broker in _remote_brokers():
-        Stream(stream_of(broker)).ensure()
+        Stream(stream_of(broker), per_tenant=False).ensure()
 
 
 def enqueued_remotely(task: AnyTask | str | None = None) -> list[WaitingRemoteJob]:
@@ -178,7 +178,7 @@ def _unsent_entries(stream: str) -> Iterator[Entry]:
     except StreamDoesNotExist:
         return
     position = cursor.committed if cursor else 0  # A relay that has not started has no cursor.
-    while entries := Stream(stream).read(position, MAX_READ_ENTRIES):
+    while entries := Stream(stream, per_tenant=False).read(position, MAX_READ_ENTRIES):
         yield from entries
         position = entries[-1].position
 
