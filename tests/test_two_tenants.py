@@ -1,4 +1,8 @@
-"""Through the public functions that take an id, a key or a payload, tenants share only what the manual calls shared."""
+"""
+Through the public functions that take an id, a key or a payload, tenants share only what the manual calls shared.
+
+`real_site/test_tenants.py` repeats these tests on the real django-tenants.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,10 @@ from uuid import UUID
 
 import pytest
 from asgiref.sync import AsyncToSync, async_to_sync
+from django.apps import apps
 from django.db import connection
 from django.test import RequestFactory, TestCase
+from django.test.utils import CaptureQueriesContext
 
 import django_pgbus as pgbus
 from django_pgbus import Batch, Stream, exceptions, models, task, testing, workflows
@@ -24,14 +30,19 @@ from django_pgbus.streams import groups
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.tasks import tenant_ids
 from django_pgbus.tasks.registry import task_rules
+from django_pgbus.tasks.rules import Rule
+from tests.contrib.celery import tasks as celery_tasks
+from tests.contrib.celery.app import app as celery_app
 from tests.events import sample_handlers
 from tests.support import queueing
-from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory
+from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, WorkerFactory
 from tests.support.pages import DOCS, text_of
 from tests.support.ranges import empty_registries
 from tests.support.stream_rows import a_stream
-from tests.support.tenants import MIDDLEWARE, tenant
+from tests.support.tenants import MIDDLEWARE, create_tenant, replace_tenant, tenant, two_tenants
 from tests.support.transports import MEMORY_TRANSPORT
+
+__all__ = ["two_tenants"]
 
 pytestmark = pytest.mark.django_db
 
@@ -46,9 +57,16 @@ EVENT, TOPIC, LEDGER = UUID(int=1), "eventful.once", "ledger"
 
 # A word from the first column of each row of the manual's table.
 IDS, UNIQUE, MESSAGES, EVENTS, STEPS = "Job and batch ids", "Uniqueness", "message keys", "event ids", "Step names"
-SCHEDULES, LIMITS, OWN_LIMITS, STREAMS, QUEUES = "Schedule", "breaker keys", "per_tenant=True", "Stream names", "Queues"
-
-SHARES = "Shares"
+SCHEDULES, LIMITS, OWN_LIMITS, STREAMS, QUEUES = (
+    "Schedule names",
+    "breaker keys",
+    "per_tenant=True",
+    "Stream names",
+    "Queues",
+)
+SHARES, RUNS, CELERY, WORKERS = "Shares", "runs of a schedule", "Celery", "Workers"
+TABLE = text_of("guides/tenants.md").partition("## Who owns what")[2].partition("\n#")[0]
+SCOPES = dict(re.findall(r"^\| ([^|]+) \| ([^|]+) \|", TABLE, re.MULTILINE)[2:])
 
 
 def public_functions():
@@ -70,16 +88,16 @@ def public_functions():
     return {path: pair for path, pair in found.items() if not WITHOUT_TENANT.fullmatch(path)}
 
 
-def is_shared(row):
-    table = text_of("guides/middleware.md").partition("### Keys and ids")[2].partition("\n#")[0]
-    [scope] = re.findall(rf"^\|[^|]*{row}[^|]*\| ([^|]+) \|", table, re.MULTILINE)
-    return scope == "Shared"
+def title_of(row):
+    [title] = [title for title in SCOPES if row in title]
+    return title
 
 
 @pytest.fixture(autouse=True)
-def with_tenants(settings):
+def with_tenants(two_tenants, settings):
     settings.PGBUS = {
         "MIDDLEWARE": MIDDLEWARE,
+        "CELERY_APP": "tests.contrib.celery.app",
         "ORIGIN": "shop",
         "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
         "REMOTES": {"east": {"DATABASES": ["east"]}},
@@ -183,6 +201,7 @@ def twice(what):
 
 def scheduled(f):
     pgbus.schedule("report", plain, every=60)
+    return models.Schedule.objects.get(name="report").id
 
 
 def in_batch(f):
@@ -266,7 +285,10 @@ def keyed(row, **options):
         operations.cancel([job.id])
         return job.constraints
 
-    return [(row, rules, lambda f, first: rules(f) == first)]
+    def has_same_key(f, first):
+        return rules(f) == first
+
+    return [(row, rules, has_same_key)]
 
 
 def limits(use):
@@ -298,7 +320,12 @@ def schedules(call):
         except exceptions.InvalidSchedule:
             return True
 
-    return [(SCHEDULES, scheduled, is_refused), (IDS, scheduled, lambda f, _: not is_refused(f, _))]
+    def reaches_it(f, id):
+        with suppress(exceptions.InvalidSchedule, exceptions.ScheduleDoesNotExist):
+            result = call(f)
+            return models.Schedule.objects.filter(id=id).exists() or result is True
+
+    return [(SCHEDULES, scheduled, is_refused), (RUNS, scheduled, reaches_it)]
 
 
 def publishes(call):
@@ -338,7 +365,10 @@ PROBES = {
     **dict.fromkeys(["debounce", "Debounce"], keyed(UNIQUE, wait=60)),
     **dict.fromkeys(["limits_concurrency", "Limit"], keyed(LIMITS, to=1) + keyed(OWN_LIMITS, to=1, per_tenant=True)),
     **dict.fromkeys(["limits_rate", "Rate"], keyed(LIMITS, to=1, per=1)),
-    **dict.fromkeys(["circuit_breaker", "CircuitBreaker"], keyed(LIMITS, on=OSError)),
+    **dict.fromkeys(
+        ["circuit_breaker", "CircuitBreaker"],
+        keyed(LIMITS, on=OSError) + keyed(OWN_LIMITS, on=OSError, per_tenant=True),
+    ),
     "uniqueness.holder": [(UNIQUE, lambda f: unique.enqueue(), lambda f, _: f("unique"))],
     "uniqueness.keys.discard_lock": [(IDS, lambda f: unique.enqueue(), lambda f, job: f("acme:unique", int(job.id)))],
     "concurrency.jobs": [(IDS, *probe) for _, *probe in limits(lambda f, key, _: f(key))],
@@ -385,37 +415,68 @@ PROBES = {
     "brokers.remote.RemoteTask.enqueue_many": remote_jobs(lambda f, remote: f(remote, [((), {})])),
 }
 FUNCTIONS = public_functions()
+CASES = [
+    pytest.param(function, *probe, id=f"{path}-{kind}-{number}")
+    for path, functions in FUNCTIONS.items()
+    for kind, function in zip(("sync", "async"), functions, strict=True)
+    for number, probe in enumerate(PROBES.get(path, ()))
+    if function
+]
+CASES += [  # These rows have no function in the reference.
+    pytest.param(None, CELERY, lambda f: celery_app.control.revoke("id"), lambda f, _: is_revoked("id"), id="revoke"),
+    pytest.param(None, WORKERS, lambda f: WorkerFactory(), lambda f, _: models.Worker.objects.exists(), id="workers"),
+]
+
+
+def is_revoked(task_id):
+    result = celery_tasks.add.apply_async((1, 2), task_id=task_id)
+    testing.run_enqueued(raise_failures=False)
+    return result.state == "REVOKED"
 
 
 def test_every_function_has_a_probe():
     assert FUNCTIONS.keys() == PROBES.keys()
 
 
-@pytest.mark.parametrize(
-    ("function", "row", "prepare", "meets"),
-    [
-        pytest.param(function, *probe, id=f"{path}-{kind}-{number}")
-        for path, functions in FUNCTIONS.items()
-        for kind, function in zip(("sync", "async"), functions, strict=True)
-        for number, probe in enumerate(PROBES.get(path, ()))
-        if function
-    ],
-)
-def test_tenants_share_only_what_the_manual_calls_shared(function, row, prepare, meets):
+def test_every_row_has_a_probe():
+    assert {title_of(case.values[1]) for case in CASES} == SCOPES.keys()
+
+
+def test_every_model_and_rule_has_a_row():
+    stored = [model for model in apps.get_models() if model._meta.managed and not model._meta.proxy]
+    ours = [one for one in (*stored, *Rule.__subclasses__()) if one.__module__.startswith("django_pgbus.")]
+    assert [one.__name__ for one in ours if f"`{one.__name__}`" not in TABLE] == []
+
+
+def call_in(name, step, function, *args):
     if inspect.iscoroutinefunction(function):
         function = async_to_sync(function)
+    with tenant(name), TestCase.captureOnCommitCallbacks(execute=True), suppress(*REFUSALS):
+        return step(function, *args)
 
-    def call_in(name, step, *args):
-        with tenant(name), TestCase.captureOnCommitCallbacks(execute=True), suppress(*REFUSALS):
-            return step(function, *args)
 
-    known = call_in("acme", prepare)
-    assert bool(call_in("globex", meets, known)) == is_shared(row)
-    assert is_shared(row) or call_in("acme", meets, known)
+@pytest.mark.parametrize(("function", "row", "prepare", "meets"), CASES)
+def test_tenants_share_only_what_the_manual_calls_shared(function, row, prepare, meets):
+    is_shared = SCOPES[title_of(row)] == "Shared"
+    known = call_in("acme", prepare, function)
+    assert bool(call_in("globex", meets, function, known)) == is_shared
+    assert is_shared or call_in("acme", meets, function, known)
+
+
+# A stored key keeps its text, and a deleted tenant's schedule frees its name. `tenants/` tests what then happens.
+@pytest.mark.parametrize(
+    ("function", "row", "prepare", "meets"),
+    [case for case in CASES if case.values[3].__name__ not in ("has_same_key", "is_refused")],
+)
+def test_a_new_tenant_inherits_only_what_the_manual_says(function, row, prepare, meets):
+    known = call_in("acme", prepare, function)
+    replace_tenant("acme")
+    assert bool(call_in("acme", meets, function, known)) == (SCOPES[title_of(row)] in ("Shared", "Per schema name"))
 
 
 @pytest.mark.parametrize(("owner", "caller"), [(None, "acme"), ("acme", None), ("müller", "müller")])
 def test_the_public_schema_sees_all_and_is_seen_by_all(owner, caller):
+    create_tenant("müller")
     with tenant(owner):
         job, batch_id = plain.enqueue(), batch(None)
     with tenant(caller):
@@ -443,9 +504,10 @@ def test_a_member_finds_its_batch_in_any_tenant():
     assert [result.return_value for result in testing.run_enqueued()] == [1]
 
 
-def test_a_caller_without_a_tenant_pays_no_statement(django_assert_num_queries):
+def test_a_caller_without_a_tenant_pays_no_statement():
     job, batch_id = plain.enqueue(), batch(None)
-    with django_assert_num_queries(3):
+    with CaptureQueriesContext(connection) as queries:
         job.refresh()
         pgbus.get_progress(job)
         Batch.get(batch_id)
+    assert len([query for query in queries if not query["sql"].startswith("SET search_path")]) == 3

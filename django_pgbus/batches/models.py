@@ -23,6 +23,7 @@ class Batch(models.Model):
     # The uniqueness key that the batch holds until it finishes.
     key = models.TextField(_("key"), db_default="")
     tenant = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if every tenant may see the batch)
+    tenant_id = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if the name alone decides)
     # `total`, `succeeded` and `failed` count the batch's jobs, but lag behind: changes are first inserted as `BatchCount`
     # rows and merged into this row later. Add the batch's `BatchCount` rows to get the current counts.
     total = models.BigIntegerField(_("members"), db_default=0)

@@ -1,6 +1,6 @@
 """The read-only statements behind `lookup.py`. Each reads a bounded number of rows."""
 
-from django_pgbus.storage.jobs.tenant_sql import JOB_TENANT, TENANT_NAMES
+from django_pgbus.storage.jobs.tenant_sql import IS_OF_TENANT
 from django_pgbus.storage.postgres import Statement
 from django_pgbus.storage.queues.fragments import AWAITS_TURN, SHARE
 
@@ -9,11 +9,7 @@ _COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attemp
 _NOT_RUNNING = "NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, NULL::uuid AS worker"
 
 # Whether `job` belongs to the wanted tenant. `middleware` is NULL in a project without tenants.
-_OF_TENANT = f"""(
-    %(middleware)s::text IS NULL
-    OR {JOB_TENANT}
-       IN ({TENANT_NAMES})
-)"""
+_OF_TENANT = f"(%(middleware)s::text IS NULL OR {IS_OF_TENANT})"
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is listed later.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.

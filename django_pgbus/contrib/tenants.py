@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, nullcontext
+from functools import lru_cache
 from importlib import import_module
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -16,12 +17,14 @@ from django_pgbus.contrib import content_types
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.middleware import JobInfo
 from django_pgbus.runtime.execution.threads import calling_job, running_task_or_handler
+from django_pgbus.runtime.log import logger
 from django_pgbus.storage.postgres import tenant_selection
 from django_pgbus.storage.postgres.tenants import has_tenants, in_tenant_schema, public_schema, selection, tenant_alias
 from django_pgbus.tasks.middleware import TenantAware, TenantName
 
 __all__ = ["TenantMiddleware"]
 
+MAX_WARNED_CALLS: Final = 10_000
 # For the threads that a job starts, which get neither its connection nor its context variables.
 _tenants_of_jobs: Final[WeakKeyDictionary[JobInfo, Any]] = WeakKeyDictionary()
 
@@ -53,6 +56,16 @@ class TenantMiddleware(TenantAware):
                 return None
             tenant.pgbus_id = id
         return str(tenant.pgbus_id)
+
+    def names_of(self, ids: Collection[str]) -> dict[str, str]:
+        """Return {primary key: schema name} for the tenants that exist, also those that the default manager hides."""
+        tenants = _utils().get_tenant_model()._base_manager.using(tenant_alias()).filter(pk__in=ids)
+        return {str(id): name for id, name in tenants.values_list("pk", "schema_name")}
+
+    def warn_if_unselected(self, call: str) -> None:
+        """Warn once for each task or function if a thread that has selected nothing calls it, in a web process."""
+        if tenant_selection.serves_tenants.is_set() and not _has_selected():
+            _warn_once(call)
 
     def is_selected_here(self, context: Any) -> bool:
         """Return whether both the caller and this thread's connection are in the captured tenant."""
@@ -100,6 +113,20 @@ def _callers_tenant() -> Any:
     if tenant is None and (job := _callers_job()):
         tenant = _tenants_of_jobs.get(job)
     return None if tenant is None or tenant.schema_name == public_schema() else tenant
+
+
+def _has_selected() -> bool:
+    connection = _connection()
+    return bool(tenant_selection.latest(connection) or in_tenant_schema(connection) or _callers_job())
+
+
+@lru_cache(maxsize=MAX_WARNED_CALLS)
+def _warn_once(call: str) -> None:
+    logger.warning(
+        "%s was called in the public schema, by a thread that has selected no schema. A thread does not inherit a request's "
+        "tenant. Put the call in tenant_context(), or in schema_context() to confirm the public schema.",
+        call,
+    )
 
 
 def _callers_job() -> JobInfo | None:

@@ -99,7 +99,8 @@ def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued |
     if is_repeat and handler.idempotent:
         # The completed claim may have been purged, or soon be. Without it, a duplicate could run beside the rerun.
         key, _ = processed_events.find_stored(job.event_id, job.topic, handler.stored_name, job.payload)
-        if not processed_events.keep_completed(key, job.topic, job.id, job.delivery):
+        tenant = tenant_keys.stored_tenant(job.payload)
+        if not processed_events.keep_completed(key, job.topic, job.id, job.delivery, tenant):
             return None
     new_job = NewJob(
         task=handler.stored_name,

@@ -31,7 +31,8 @@ from django_pgbus.storage.postgres.tenants import public_schema
 from django_pgbus.storage.queues.stats import percent_done
 from django_pgbus.tasks import results, tenant_ids, tenant_keys
 from django_pgbus.tasks.backend import is_of_other_backend
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import Tenant, identified_tenant
+from django_pgbus.utils.event_loops import in_event_loop
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
 logger: Final = logging.getLogger("django_pgbus")
@@ -75,7 +76,7 @@ class Subject(NamedTuple):
     jobs: tuple[int, ...] = ()
     batch: int | None = None
     followed: external.Followed | None = None  # a Celery task or canvas
-    tenant: str | None = None  # the client's tenant, from which the jobs of other tenants are hidden
+    tenant: Tenant | None = None  # the client's tenant, from which the jobs of other tenants are hidden
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,12 +106,17 @@ class State:
         return self.status not in {"READY", "RUNNING"}
 
 
-def _tenant_of(request: HttpRequest) -> str | None:
+def _tenant_of(request: HttpRequest) -> Tenant | None:
     if tenant_keys.middleware_name() is None:
         return None
+    selected = identified_tenant(lambda query: None if in_event_loop() else query())
     # An async view has its own connection object, on which django-tenants has selected nothing.
-    tenant: str | None = current_tenant() or getattr(getattr(request, "tenant", None), "schema_name", None)
-    return None if tenant == public_schema() else tenant
+    of_request: Any = getattr(request, "tenant", None)
+    name = getattr(of_request, "schema_name", None) or public_schema()
+    if selected and (selected.id or selected.name != name):
+        return selected
+    id = getattr(of_request, "pk", None)
+    return None if name == public_schema() else Tenant(name, None if id is None else str(id))
 
 
 def _subject(reference: Any) -> Subject:
@@ -155,7 +161,7 @@ def _hidden_from_tenant(
     subjects: Collection[Subject], readings_by_source: Mapping[Any, Mapping[str, external.Reading]]
 ) -> Iterator[Subject]:
     """Yield the subjects that include another tenant's job or batch. This costs one query per tenant."""
-    ids_by_tenant: dict[str, dict[Subject, set[int]]] = {}
+    ids_by_tenant: dict[Tenant, dict[Subject, set[int]]] = {}
     for subject in subjects:
         if not subject.tenant:
             continue

@@ -196,7 +196,7 @@ class _FiringBatch:
 
     def _enqueue_or_postpone(self, task: AnyTask, group: list[_DueSchedule]) -> list[_DueSchedule]:
         """Return the schedules that may advance to their next slot. The others are postponed."""
-        slots = [(due.stored.definition, slot) for due in group for slot in due.to_enqueue]
+        slots = [(due.stored, slot) for due in group for slot in due.to_enqueue]
         if not slots:
             return group
         try:
@@ -342,7 +342,7 @@ def _skips_of(due: _DueSchedule) -> list[Skip]:
             skip(slot, "not_unique", job_id=int(outcome.holder) if outcome.holder else None)
         elif isinstance(outcome, ConcurrencyLimitExceeded):
             skip(slot, "concurrency_limit")
-        elif outcome is not None:  # None is a Celery beat entry that got no job, which is not recorded as a skip.
+        elif outcome is not None:  # A slot that got no job for another reason is not recorded as a skip.
             last_job_id = int(outcome.id)
     # With overlap="skip", at most the first slot was enqueued. The others were skipped because of an unfinished job:
     # an earlier one, or else the one that was just enqueued.

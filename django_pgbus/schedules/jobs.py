@@ -16,11 +16,10 @@ from typing import Final
 from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.runtime.execution import scope
-from django_pgbus.schedules import sql
-from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules import sql, tenants
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.storage.formats import payload
-from django_pgbus.storage.formats.document import slot_in
+from django_pgbus.storage.formats.document import Document, slot_in
 from django_pgbus.storage.postgres import values
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.create import ResultOrError
@@ -52,19 +51,26 @@ def checked_backend(task: AnyTask) -> PgbusBackend:
     return backend
 
 
-def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[ResultOrError | None]:
+def enqueue_slots(task: AnyTask, slots: Sequence[tuple[StoredSchedule, datetime]]) -> list[ResultOrError | None]:
     """
     Enqueue one job per scheduled run time, in the caller's transaction.
 
     If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result. None means
-    that a Celery beat entry got no job, as when its slot is later than Celery's deadline.
+    that the schedule has ended with its tenant, or that a Celery beat entry got no job, as after Celery's deadline.
     """
-    first_definition, _ = slots[0]  # All these schedules have the same target.
-    if send := first_definition.target.sender():
-        return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
-    calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
-    times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]
-    return [*checked_backend(task).enqueue_payloads(task, calls, times)]
+    slots = [(stored, slot.astimezone(stored.definition.timing.zone)) for stored, slot in slots]
+    first_schedule, _ = slots[0]  # All these schedules have the same target.
+    if send := first_schedule.definition.target.sender():
+        return [send(stored.definition, slot) for stored, slot in slots]
+
+    contexts = tenants.contexts_of_remaining([stored for stored, _ in slots])
+    calls, documents = [], []
+    for stored, slot in slots:
+        if stored.id in contexts:
+            calls.append(payload.Payload(stored.definition.payload, *payload.decode(stored.definition.payload)))
+            documents.append(Document(slot=slot.isoformat(), context=contexts[stored.id]))
+    outcomes = iter(checked_backend(task).enqueue_payloads(task, calls, documents) if calls else ())
+    return [next(outcomes) if stored.id in contexts else None for stored, _ in slots]
 
 
 def refresh_tracking(schedules: Sequence[StoredSchedule]) -> dict[int, int]:

@@ -48,6 +48,8 @@ class Schedule(models.Model):
     error_at = models.DateTimeField(null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     tenant = models.TextField(null=True, editable=False)  # noqa: DJ001  (the tenant that created it, if any)
+    tenant_id = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if the name alone decides)
+    runs_in_tenant = models.BooleanField(db_default=False, editable=False)  # see tenants.py
 
     class Meta:
         db_table = "pgbus_schedules"

@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
-from django_pgbus.schedules import jobs, sql, store
+from django_pgbus.schedules import jobs, sql, store, tenants
 from django_pgbus.schedules.declarations import SCHEDULES, stored_name
 from django_pgbus.schedules.definition import (
     DEFAULT_MAX_MISSED,
@@ -34,7 +34,7 @@ from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
 from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.storage.releases import first_names
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import identified_tenant, tenant_params, warn_if_unselected
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,7 +70,8 @@ def schedule(
     """
     Create the schedule with this name, or replace its definition.
 
-    A paused schedule stays paused. If the timing changes, the next run time (slot) is computed from now.
+    A paused schedule stays paused. If the timing changes, the next run time (slot) is computed from now. With
+    django-tenants, a schedule runs in the tenant that has created it.
 
     cron, every: a five-field cron expression, or an interval as a timedelta or in seconds. Give exactly one.
     timezone: the time zone of the cron expression, as a name or a tzinfo. It defaults to TIME_ZONE.
@@ -97,24 +98,40 @@ def schedule(
         max_missed=max_missed,
         overlap=overlap,
     )
+    warn_if_unselected("schedule()")
     stored = store.find([name]).get(name)
     created = False
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
     # A row with `declared_by` comes from code, so even an equal definition must be refused or take the row over.
-    if stored is None or stored.definition != definition or stored.declared_by is not None:
+    if (
+        stored is None
+        or stored.definition != definition
+        or stored.declared_by is not None
+        or not tenants.may_change(stored)
+    ):
         with transaction.atomic(using=database()), idle_timeout():
-            # `declared_by=None` marks a schedule as created at run time, so that every worker fires it.
-            if (stored := store.lock_or_insert(definition, declared_by=None)) is None:
-                created = True
-                if tenant := current_tenant():
-                    sql.SET_TENANT.execute(name=name, tenant=tenant)
-            else:
-                _refuse_if_in_code(stored)
-                _refuse_if_of_other_tenant(stored)
-                # A schedule that was removed from the code must not make up for the slots since then.
-                store.update(stored, definition, declared_by=None, restart=stored.removed_at is not None)
+            if stored and stored.runs_in_tenant:
+                tenants.lock(name)  # This frees the name if its tenant is gone.
+            created = _write(definition)
             stored = store.find([name])[name]
+    tenants.warn_if_public(stored)
     return Scheduled(name=name, created=created, paused=stored.paused, next_slot=stored.next_slot)
+
+
+def _write(definition: Definition) -> bool:
+    """Store a definition, and return whether its schedule is new."""
+    # `declared_by=None` marks a schedule as created at run time, so that every worker fires it.
+    stored = store.lock_or_insert(definition, declared_by=None)
+    was_in_code = stored is not None and stored.declared_by is not None
+    if stored:
+        _refuse_if_in_code(stored)
+        tenants.require_permission(stored)
+        # A schedule that was removed from the code must not make up for the slots since then.
+        store.update(stored, definition, declared_by=None, restart=stored.removed_at is not None)
+    tenant = identified_tenant()
+    if was_in_code or (stored is None and tenant):
+        sql.SET_TENANT.execute(name=definition.name, **tenant_params(tenant))
+    return stored is None
 
 
 def unschedule(name: str) -> bool:
@@ -125,11 +142,11 @@ def unschedule(name: str) -> bool:
     """
     check_name(name)
     with transaction.atomic(using=database()), idle_timeout():
-        if (stored := store.lock(name)) is None:
+        if (stored := tenants.lock(name)) is None:
             return False
         _refuse_if_in_code(stored)
-        _refuse_if_of_other_tenant(stored)
-        sql.DELETE.execute(id=stored.id)
+        tenants.require_permission(stored)
+        sql.DELETE.execute(ids=[stored.id])
     return True
 
 
@@ -180,7 +197,7 @@ def run_schedule(name: str) -> AnyTaskResult:
         # With overlap="skip", later slots must also wait for the previous job. Track it before the new job replaces
         # `last_job_id`, which may be the only record of it.
         jobs.refresh_tracking([stored])
-        (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
+        (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored, now)])
         if isinstance(outcome, Exception):
             raise outcome
         if outcome is None:  # The schedule is a Celery beat entry, and sending it through Celery stored no job.
@@ -221,31 +238,18 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 
 
 def _lock_existing(name: str) -> StoredSchedule:
-    stored = store.lock(stored_name(name))
+    stored = tenants.lock(stored_name(name))
     if stored is None:
         # The schedule of a renamed task stays stored under its first name. `stored_name()` knows that name only if this
         # process has imported the task, so also look among the names that deployed code has recorded in the database.
         first_name = first_names.view().identity(SCHEDULES.name, name).first_name
-        stored = store.lock(first_name or name)
+        stored = tenants.lock(first_name or name)
     if stored is None:
         raise ScheduleDoesNotExist(
             f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."
         )
-    _refuse_if_of_other_tenant(stored)
+    tenants.require_permission(stored)
     return stored
-
-
-def _refuse_if_of_other_tenant(stored: StoredSchedule) -> None:
-    """
-    Keep two tenants that choose the same name from changing each other's schedule. Code without a tenant may change any.
-
-    Unlike a key, a schedule's name gets no tenant's prefix, because the jobs of schedules run in the public schema.
-    """
-    if stored.tenant and current_tenant() not in {None, stored.tenant}:
-        raise InvalidSchedule(
-            f"The schedule {stored.name!r} belongs to another tenant. Put connection.schema_name in the name.",
-            field="name",
-        )
 
 
 def _refuse_if_in_code(stored: StoredSchedule) -> None:

@@ -28,7 +28,8 @@ _ROW = """
            (extract(epoch FROM schedule.removed_at) * 1000000)::bigint AS removed_at,
            (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
            (extract(epoch FROM schedule.last_slot) * 1000000)::bigint AS last_slot,
-           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error, schedule.tenant"""
+           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error,
+           schedule.tenant, schedule.tenant_id, schedule.runs_in_tenant AND schedule.declared_by IS NULL AS runs_in_tenant"""
 
 NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now")
 
@@ -326,9 +327,13 @@ INSERT = Statement(
     """
 )
 
-# Record the tenant that has created a schedule at run time. This transaction has inserted the row, so this never waits.
+# Record the tenant that has created a schedule at run time. The caller has inserted or locked the row.
 SET_TENANT = Statement(
-    sql="UPDATE pgbus_schedules SET tenant = %(tenant)s::text WHERE name = %(name)s::text",
+    sql="""
+    UPDATE pgbus_schedules
+    SET tenant = %(tenant)s::text, tenant_id = %(tenant_id)s::text, runs_in_tenant = %(tenant)s::text IS NOT NULL
+    WHERE name = %(name)s::text
+    """,
     locks=("schedules",),
     again=("schedules",),
 )
@@ -363,7 +368,7 @@ UPDATE = Statement(
 DELETE = Statement(
     sql="""
     DELETE FROM pgbus_schedules
-    WHERE id = %(id)s::bigint
+    WHERE id = ANY (%(ids)s::bigint[])
     """,
     locks=("schedules",),
     again=("schedules",),

@@ -19,8 +19,11 @@ from django_pgbus.storage.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.storage.postgres.idle_transactions import idle_timeout
 from django_pgbus.storage.postgres.values import from_microseconds
 from django_pgbus.storage.queues import wake
+from django_pgbus.tasks.middleware import Tenant
 
 NOTIFICATION = "schedules"
+# A trigger puts this before the backend's alias, so that a worker that would ignore the tenant cannot fire the schedule.
+_TENANT_MARK = "runs in a tenant:"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,7 +41,8 @@ class StoredSchedule:
     history: History = field(repr=False)  # the slots that were fired, and the most recent jobs
     skips: str | None = field(repr=False)  # the most recently skipped slots, as JSON
     error: str = field(repr=False)  # a traceback while the schedule cannot be fired, or else ""
-    tenant: str | None = None
+    tenant: Tenant | None = None  # the tenant that created it
+    runs_in_tenant: bool = False
 
     @property
     def name(self) -> str:
@@ -65,15 +69,17 @@ def read_row(row: Any) -> StoredSchedule:
         history=History.of(row),
         skips=row.skips,
         error=row.error,
-        tenant=row.tenant,
+        tenant=Tenant(row.tenant, row.tenant_id) if row.tenant else None,
+        runs_in_tenant=row.runs_in_tenant,
     )
 
 
 def definition_of(row: Any) -> Definition:
     """Return the definition in a row or a model instance. It is not validated again."""
+    backend = (row.backend or "").removeprefix(_TENANT_MARK) or None
     return Definition(
         name=row.name,
-        target=Target(path=row.task, backend=row.backend, queue=row.queue, priority=row.priority),
+        target=Target(path=row.task, backend=backend, queue=row.queue, priority=row.priority),
         payload=row.payload,
         timing=Timing(cron=row.cron, every=row.every, timezone=row.timezone),
         missed=row.missed,

@@ -1,5 +1,5 @@
 """
-In a tenant, the id of another tenant's job or batch counts as unknown.
+In a tenant, the id of another tenant's job or batch counts as unknown, even if that tenant had the same name.
 
 Work of the public schema is visible to every tenant. A caller without a tenant sees all work, and pays no statement.
 """
@@ -7,16 +7,16 @@ Work of the public schema is visible to every tenant. A caller without a tenant 
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from django_pgbus.storage.jobs import tenant_sql
 from django_pgbus.tasks import tenant_keys
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import Tenant, identified_tenant
 
 
 def visible(ids: Collection[int]) -> set[int]:
     """Return the ids that the caller may use. A tenant gets no unknown id, whose job another tenant may yet commit."""
-    if not (tenant := current_tenant()):
+    if not (tenant := identified_tenant()):
         return set(ids)
     return {id for id, is_shown in _visibility(ids, tenant) if is_shown}
 
@@ -26,12 +26,40 @@ def if_visible(id: int | None) -> int | None:
     return id if id is not None and visible([id]) else None
 
 
-def of_other_tenants(ids: Collection[int], tenant: str | None) -> set[int]:
+def of_other_tenants(ids: Collection[int], tenant: Tenant | None) -> set[int]:
     """Return the ids of the stored jobs and batches that are hidden from this tenant."""
     return {id for id, is_shown in _visibility(ids, tenant) if not is_shown} if tenant else set()
 
 
-def _visibility(ids: Collection[int], tenant: str) -> list[tuple[int, bool]]:
-    return tenant_sql.VISIBILITY.tuples(
-        ids=sorted(ids), middleware=tenant_keys.middleware_name(), tenant=tenant, tenant_json=json.dumps(tenant)
-    )
+def of_predecessors(holders: Mapping[int, Tenant | None]) -> set[int]:
+    """
+    Return those holders of uniqueness keys that work for a deleted tenant. `holders` is {id: tenant that wants the key}.
+
+    A key begins with its tenant's name, so a holder that is hidden from that tenant is of an earlier one of the name.
+    """
+    ids_by_tenant: dict[Tenant, list[int]] = {}
+    for id, tenant in holders.items():
+        if tenant and tenant.id:
+            ids_by_tenant.setdefault(tenant, []).append(id)
+    return {id for tenant, ids in ids_by_tenant.items() for id in of_other_tenants(ids, tenant)}
+
+
+def differ(tenant_id: str | None, other_id: str | None) -> bool:
+    """Return whether two ids are known to be those of different tenants."""
+    return bool(tenant_id and other_id and tenant_id != other_id)
+
+
+def comparing(tenant: Tenant | None) -> dict[str, str | None]:
+    """Return the parameters of `tenant_sql.IS_OF_TENANT`. None is the public schema."""
+    name, id = tenant or Tenant("")
+    return {
+        "middleware": tenant_keys.middleware_name(),
+        "tenant": name,
+        "tenant_json": json.dumps(name),
+        "tenant_id": id,
+        "tenant_id_json": json.dumps(id),
+    }
+
+
+def _visibility(ids: Collection[int], tenant: Tenant) -> list[tuple[int, bool]]:
+    return tenant_sql.VISIBILITY.tuples(ids=sorted(ids), **comparing(tenant))

@@ -10,9 +10,9 @@ from django.core.exceptions import SynchronousOnlyOperation
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.storage.jobs import operations
 from django_pgbus.storage.postgres.keys import check_key, stored
-from django_pgbus.tasks import default_keys, results, tenant_keys
+from django_pgbus.tasks import default_keys, results, tenant_ids, tenant_keys
 from django_pgbus.tasks.calls import suggest_awaiting
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import identified_tenant
 from django_pgbus.uniqueness import keys
 from django_pgbus.uniqueness.policy import Unique
 
@@ -51,4 +51,7 @@ async def aholder(key: str) -> AnyTaskResult | None:
 
 def is_visible(job: Any) -> bool:
     """Return whether a job's row belongs to the selected tenant. In a project without tenants, every row does."""
-    return tenant_keys.tenant_of(job.payload) == current_tenant()
+    owner, caller = tenant_keys.stored_tenant(job.payload), identified_tenant()
+    if owner is None or caller is None:
+        return owner == caller
+    return owner.name == caller.name and not tenant_ids.differ(owner.id, caller.id)

@@ -151,7 +151,8 @@ def _job_of(run: WorkflowRun, call: CallLike) -> NewJob:
     backend.validate_task(task)
     scrub = scrubber_of(run.delivery)
     sensitive = parameters_with_secrets(task, payload.args, payload.kwargs, scrub) if scrub else ()
-    document = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
+    context = middleware.capture(task.module_path)
+    document = Document(options={"sensitive": sensitive} if sensitive else {}, context=context)
     default_keys.prepare(task)
     [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], document)
     # Nobody could handle a rejection when the workflow is discarded, so a taken key or a full limit makes the job wait.

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.storage.queues.message import Delivery
 from django_pgbus.storage.queues.purging import Bookmark, next_batch
 from django_pgbus.tasks import tenant_keys
+from django_pgbus.tasks.middleware import Tenant, tenant_params
 from django_pgbus.utils.durations import as_seconds
 from django_pgbus.workflows import mailbox_sql
 
@@ -27,7 +28,12 @@ class Address(NamedTuple):
     """Where a message is sent. Without a tenant, it reaches a receiver in any tenant."""
 
     key: str
-    tenant: str | None
+    tenant: Tenant | None
+
+
+def tenant_in(row: Any) -> Tenant | None:
+    """Return the tenant in a row's columns `tenant` and `tenant_id`."""
+    return None if row.tenant is None else Tenant(row.tenant, row.tenant_id)
 
 
 class Sleeper(NamedTuple):
@@ -48,7 +54,7 @@ def post(
     value: str = "null",
     expires: float | datetime | None = None,
     id: str | None = None,
-    tenant: str | None = None,
+    tenant: Tenant | None = None,
 ) -> bool:
     """
     Store a message in the caller's transaction, and return False if `id` is a duplicate. `value` is already encoded.
@@ -59,7 +65,7 @@ def post(
     expiry = retention if expires is None else expires
     message = {
         "key": key,
-        "tenant": tenant,
+        **tenant_params(tenant),
         "value": value,
         "at": expiry if isinstance(expiry, datetime) else None,
         "seconds": None if isinstance(expiry, datetime) else expiry,
@@ -68,14 +74,14 @@ def post(
     if id is None:
         return bool(mailbox_sql.POST.execute(**message))
     # Two tenants may use the same key and id, so the id is stored under a key that includes its owner.
-    owner = tenant_keys.owner(tenant)
+    owner = tenant_keys.owner(tenant.name if tenant else None)
     id_key = reserved_key(f"{owner}:{key}") if owner else key
     return bool(mailbox_sql.POST_ONCE.execute(**message, id=id, id_key=id_key, retention=retention))
 
 
-def take(key: str, tenant: str | None = None, *, job: int | None = None) -> str | None:
+def take(key: str, tenant: Tenant | None = None, *, job: int | None = None) -> str | None:
     """Delete a key's oldest message for this tenant and job, and return its encoded value. Locks: workflow_messages."""
-    message = mailbox_sql.TAKE.row(key=key, tenant=tenant, job=job)
+    message = mailbox_sql.TAKE.row(key=key, job=job, **tenant_params(tenant))
     return message.value if message else None
 
 
@@ -98,18 +104,17 @@ def purge_ids(bookmark: Bookmark | None = None) -> int:
     return len(next_batch(mailbox_sql.PURGE_IDS, bookmark, limit=MAX_ROWS))
 
 
-def note_tenant(job: int, key: str, tenant: str | None) -> None:
+def note_tenant(job: int, key: str, tenant: Tenant | None) -> None:
     """Store the tenant in which a job waits for a key. Locks: steps."""
     if tenant:
-        mailbox_sql.NOTE_TENANT.execute(job=job, key=key, tenant=tenant)
+        mailbox_sql.NOTE_TENANT.execute(job=job, key=key, **tenant_params(tenant))
 
 
-def waiting_tenant(job: int, key: str) -> str | None:
+def waiting_tenant(job: int, key: str) -> Tenant | None:
     """Return the tenant that `note_tenant()` has stored, or None."""
     if not tenant_keys.owner(tenant=None):  # Only in a project without tenants is there no owner at all.
         return None
-    tenant: str | None = mailbox_sql.WAITING_TENANT.row(job=job, key=key).tenant
-    return tenant
+    return tenant_in(mailbox_sql.WAITING_TENANT.row(job=job, key=key))
 
 
 def end_wait(run: Delivery) -> None:

@@ -24,6 +24,7 @@ class StoredStep(models.Model):
     finished_at = models.DateTimeField(null=True)
     code_hash = models.TextField(null=True)  # noqa: DJ001  (the code whose replays must reach this step, if any)
     tenant = models.TextField(null=True)  # noqa: DJ001  (the schema in which a receive waits; NULL if unknown)
+    tenant_id = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if the name alone decides)
 
     class Meta:
         db_table = "pgbus_steps"
@@ -95,6 +96,7 @@ class WorkflowMessage(models.Model):
     expires_at = models.DateTimeField()
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a waiting job
     tenant = models.TextField(null=True)  # noqa: DJ001  (the only tenant that may receive it; NULL for any)
+    tenant_id = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if the name alone decides)
     has_default_expiry = models.BooleanField(null=True)  # whether send() got no `expires`; NULL if unknown
 
     class Meta:
@@ -143,6 +145,7 @@ class WorkflowMessageId(models.Model):
     key = models.TextField()
     message_id = models.TextField()
     expires_at = models.DateTimeField()
+    tenant_id = models.TextField(editable=False, null=True)  # noqa: DJ001  (NULL if the name in `key` alone decides)
 
     class Meta:
         db_table = "pgbus_workflow_message_ids"

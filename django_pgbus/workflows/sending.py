@@ -8,7 +8,7 @@ from uuid import UUID
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import Tenant, identified_tenant, warn_if_unselected
 from django_pgbus.utils.reprs import short_repr
 from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.run import encode_value, require_name
@@ -35,10 +35,11 @@ def send(
 
     With django-tenants, a tenant's message reaches only that tenant, and one from the public schema reaches any.
     """
-    return send_in(current_tenant(), key, value, expires=expires, id=id)
+    warn_if_unselected("workflows.send()")
+    return send_in(identified_tenant(), key, value, expires=expires, id=id)
 
 
-def send_in(tenant: str | None, key: str, value: Any, *, expires: object = None, id: object = None) -> bool:
+def send_in(tenant: Tenant | None, key: str, value: Any, *, expires: object = None, id: object = None) -> bool:
     """Send a message as if this tenant were selected. This is internal."""
     require_key(key)
     expiry = None if expires is None else checked_time(expires, "expires")

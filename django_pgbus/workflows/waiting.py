@@ -155,9 +155,9 @@ def _take_message(
         return step
 
 
-def _tenant(run: WorkflowRun) -> str | None:
+def _tenant(run: WorkflowRun) -> middleware.Tenant | None:
     """Return the tenant that a receive is for: the selected one, or else the job's. None stands for any."""
-    return middleware.current_tenant() or tenant_keys.owner_of(run.delivery.payload)
+    return middleware.identified_tenant() or tenant_keys.owner_of(run.delivery.payload)
 
 
 def _require_room(run: WorkflowRun, name: str, value: str) -> None:

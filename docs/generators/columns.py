@@ -30,6 +30,7 @@ COLUMNS = {
         "leased_until": "When the claim expires. NULL once it is completed.",
         "completed_at": "When the handler succeeded.",
         "topic": "The event's topic. NULL while the claim is pending, or if it was stored without one.",
+        "tenant_id": "With django-tenants, the primary key of the event's tenant.",
     },
     "pgbus_semaphores": {
         "name": "The original key, if `key` is a hash.",

@@ -62,6 +62,12 @@ TRIGGERS = [
         "AFTER DELETE OR UPDATE OF delivery",
         "Deletes the job's rows in `pgbus_concurrent_waits`.",
     ),
+    (
+        "pgbus_mark_tenant_schedule",
+        "pgbus_schedules",
+        "BEFORE UPDATE",
+        "Marks the `backend` of a tenant's schedule, so that an older worker cannot fire it in the public schema.",
+    ),
 ]
 
 

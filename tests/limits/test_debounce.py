@@ -24,7 +24,7 @@ from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.limits import promoting
 from django_pgbus.live.jobs import Subject, read_states
 from django_pgbus.models import Delayed, Message
-from django_pgbus.storage.formats.document import options_in
+from django_pgbus.storage.formats.document import PLAIN, options_in
 from django_pgbus.storage.formats.payload import prepare
 from django_pgbus.storage.jobs import recover
 from django_pgbus.storage.jobs.claim import pick_up, promote_supported, supported_keys
@@ -197,7 +197,7 @@ def test_batch_members_and_scheduled_jobs_are_not_debounced():
     with Batch():
         reindex.enqueue("a", 1)
         reindex.enqueue("a", 2)
-    reindex.get_backend().enqueue_payloads(reindex, [prepare(["a", 3], {})])
+    reindex.get_backend().enqueue_payloads(reindex, [prepare(["a", 3], {})], [PLAIN])
     assert Message.objects.count() == 3
     assert values() == [1, 2, 3, 0]
 

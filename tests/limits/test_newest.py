@@ -23,6 +23,7 @@ from django_pgbus import (
 from django_pgbus.compat import InvalidTask
 from django_pgbus.limits.newest import reading, sql, starting
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
+from django_pgbus.storage.formats.document import PLAIN
 from django_pgbus.storage.formats.payload import prepare
 from django_pgbus.storage.jobs.claim import pick_up
 from django_pgbus.tasks.middleware import TenantAware
@@ -219,7 +220,7 @@ def test_the_first_link_of_a_chain_is_kept():
 
 def test_scheduled_jobs_of_a_debounced_task_keep_their_order():
     backend = debounced_and_failing.get_backend()
-    backend.enqueue_payloads(debounced_and_failing, [prepare(["a", value], {}) for value in (1, 2)])
+    backend.enqueue_payloads(debounced_and_failing, [prepare(["a", value], {}) for value in (1, 2)], [PLAIN] * 2)
     assert values(raise_failures=False) == [1]
 
 

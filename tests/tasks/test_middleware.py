@@ -18,6 +18,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, transaction
 from django.utils import timezone, translation
 
+import django_pgbus
 from django_pgbus import (
     Batch,
     GiveUp,
@@ -41,7 +42,7 @@ from django_pgbus.operations.reporting.masking import Code, Contents
 from django_pgbus.runtime.execution import runnable
 from django_pgbus.runtime.execution.timeouts import TimeoutWatch
 from django_pgbus.storage.formats import payload
-from django_pgbus.storage.formats.document import context_in, headers_in
+from django_pgbus.storage.formats.document import PLAIN, context_in, headers_in
 from django_pgbus.storage.jobs import operations
 from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import deliver_published, run_enqueued
@@ -240,7 +241,8 @@ def test_job_without_context_gets_none_even_if_an_argument_looks_like_context(in
 
 def test_scheduled_job_captures_nothing():
     with as_tenant("acme"):
-        plain.get_backend().enqueue_payloads(plain, [payload.prepare((), {})])
+        django_pgbus.schedule("hourly", plain, every=3600)
+        django_pgbus.run_schedule("hourly")
     run_enqueued()
     assert seen == [None]
 
@@ -414,7 +416,9 @@ def test_unusable_middleware_fails_the_attempt(name, error, install):
 
 
 def test_malformed_context_fails_the_attempt():
-    plain.get_backend().enqueue_payloads(plain, [payload.Payload('{"args":[],"kwargs":{},"context":7}', [], {})])
+    plain.get_backend().enqueue_payloads(
+        plain, [payload.Payload('{"args":[],"kwargs":{},"context":7}', [], {})], [PLAIN]
+    )
     with pytest.raises(InvalidPayload):
         run_enqueued()
     assert seen == []

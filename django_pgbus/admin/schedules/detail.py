@@ -28,6 +28,7 @@ from django_pgbus.admin.schedules.upcoming import shown_slots
 from django_pgbus.operations.actions.schedules import ACTIONS
 from django_pgbus.operations.reporting.formatting import path_html
 from django_pgbus.operations.reporting.masking import Code, Contents
+from django_pgbus.schedules import store
 from django_pgbus.schedules.history import read_runs
 from django_pgbus.schedules.missed import Skip, read_skips
 from django_pgbus.tasks.lookup import task_at
@@ -81,7 +82,7 @@ def _facts(schedule: Any, jobs: JobLinks) -> list[tuple[str, Any]]:
         (gettext("source"), SOURCES["runtime" if schedule.declared_by is None else "code"]),
         (gettext("queue"), schedule.queue),
         (gettext("priority"), schedule.priority),
-        (gettext("backend"), schedule.backend),
+        (gettext("backend"), store.definition_of(schedule).target.backend),
         (gettext("created at"), formatting.timestamp(schedule.created_at)),
     ]
     return [(label, value) for label, value in facts if value is not None]

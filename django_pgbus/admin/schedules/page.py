@@ -47,7 +47,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.operations.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.operations.reporting.formatting import path_html
-from django_pgbus.schedules import operations, store
+from django_pgbus.schedules import operations, store, tenants
 from django_pgbus.schedules.models import Schedule
 
 SCHEDULE_ARGUMENTS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
@@ -253,7 +253,7 @@ def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
     is_adding = form.schedule is None
     name_is_taken = InvalidSchedule(gettext("A schedule with this name already exists."), field="name")
     with transaction.atomic(using=database()):
-        stored = store.lock(name)
+        stored = tenants.lock(name)
         if is_adding and stored is not None:
             raise name_is_taken
         # The form has read its schedule without a lock, and took the task and the values of masked arguments from it. So

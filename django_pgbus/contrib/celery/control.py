@@ -31,7 +31,7 @@ from django_pgbus.runtime.execution.threads import calling_job
 from django_pgbus.storage.jobs import operations
 from django_pgbus.storage.postgres.idle_transactions import atomically
 from django_pgbus.tasks import tenant_ids
-from django_pgbus.tasks.middleware import current_tenant
+from django_pgbus.tasks.middleware import identified_tenant
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats, workers
 
@@ -169,7 +169,7 @@ def revoke(ids: list[str], *, terminate: bool) -> int:
 
     def cancel_and_record() -> set[str]:
         jobs = sql.JOBS.rows(task_ids=ids, limit=10 * MAX_IDS)
-        hidden_job_ids = tenant_ids.of_other_tenants([job.job_id for job in jobs], current_tenant())
+        hidden_job_ids = tenant_ids.of_other_tenants([job.job_id for job in jobs], identified_tenant())
         job_ids = {job.job_id for job in jobs} - hidden_job_ids
         # Celery's thread pool lets a task that terminates itself go on, for example to save its state.
         own_job_ids = job_ids & _calling_thread_job() if terminate else set()

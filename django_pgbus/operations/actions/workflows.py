@@ -39,7 +39,7 @@ class Recipient(NamedTuple):
     key: str
     masked_key: str = MASK
     job: Message | None = None  # None if the operator gave a key instead of a job
-    tenant: str | None = None
+    tenant: middleware.Tenant | None = None
 
 
 class MessageForm(forms.Form):
@@ -120,7 +120,7 @@ def _recipient_of_key(key: str) -> Recipient:
     except ValueError as error:
         raise RefusedError(str(error), invalid=True) from None
 
-    tenant = middleware.current_tenant()
+    tenant = middleware.identified_tenant()
     spellings = [key] if key == key.strip() else [key, key.strip()]
     for spelling in spellings:
         if waking.first_waiting(spelling, tenant):
@@ -142,7 +142,7 @@ def _recipient_of_step(job_id: int | None, step_number: int | None) -> Recipient
         waits_for_message = step.kind == "receive" and step.state == "waiting"
         if step.number == step_number and waits_for_message and key:
             # The step records the tenant in which it waits, if any. Otherwise the job's own tenant applies.
-            tenant = mailbox.waiting_tenant(job_id, key) or tenant_keys.tenant_of(job.payload or "")
+            tenant = mailbox.waiting_tenant(job_id, key) or tenant_keys.stored_tenant(job.payload or "")
             message = apps.get_model("pgbus", "Message")(id=job_id, task=job.task)
             return Recipient(key, masked_key=step.key, job=message, tenant=tenant)
     return None

@@ -31,6 +31,8 @@ from django_pgbus.storage.formats.payload import decode_value
 PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, options or chain.
 # W3C Baggage requires support for this size, over all names and values together.
 MAX_HEADER_CHARACTERS: Final = 8192
+# The member of a context that tells its tenant from a later one of the same name. No middleware has this name.
+TENANT_ID: Final = "pgbus.tenant_id"
 
 # The texts with which the members begin.
 _SLOT: Final = '{"slot":"'

@@ -1,5 +1,6 @@
 """The SQL that tells which tenant a job or batch belongs to."""
 
+from django_pgbus.storage.formats.document import TENANT_ID
 from django_pgbus.storage.postgres import Statement
 from django_pgbus.storage.queues.fragments import ALL_JOB_TABLES
 
@@ -15,23 +16,34 @@ def _safe_json(text: str) -> str:
     return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
 
 
+_CONTEXT = f"{_safe_json('job.payload')} -> 'context'"
 # The tenant that `job` stores in its payload, under the name of the tenants' `middleware`. It is '' for the public schema.
-JOB_TENANT = f"coalesce({_safe_json('job.payload')} -> 'context' ->> %(middleware)s::text, '')"
+_JOB_TENANT = f"coalesce({_CONTEXT} ->> %(middleware)s::text, '')"
 
-# A payload may spell the tenant's name with or without Unicode escapes. `_safe_json()` garbles the escapes, so the wanted
-# name is compared both as it is and garbled in the same way.
-# `#>> '{}'` converts a JSON string to text.
-_PLAIN_NAME = "%(tenant)s::text"  # such as müller
-_ESCAPED_NAME = _safe_json("%(tenant_json)s::json::text") + " #>> '{}'"  # such as m/u00fcller
-TENANT_NAMES = f"{_PLAIN_NAME}, {_ESCAPED_NAME}"
+
+def _spellings(parameter: str) -> str:
+    """
+    Return the two ways in which a payload's context may spell a parameter, such as müller and m/u00fcller.
+
+    A payload may have Unicode escapes, which `_safe_json()` garbles. `#>> '{}'` converts a JSON string to text.
+    """
+    escaped = _safe_json(f"%({parameter}_json)s::json::text") + " #>> '{}'"
+    return f"%({parameter})s::text, {escaped}"
+
+
+# Whether `job` is the wanted tenant's. If either has no id, the name decides.
+IS_OF_TENANT = f"""(
+    {_JOB_TENANT} IN ({_spellings("tenant")})
+    AND ({_CONTEXT} ->> '{TENANT_ID}' IN ({_spellings("tenant_id")})) IS NOT FALSE
+)"""
 
 # For each stored job or batch, whether it is the tenant's own or the public schema's. Their ids come from one sequence.
 VISIBILITY = Statement(
     sql=f"""
-    SELECT job.id, {JOB_TENANT} IN ('', {TENANT_NAMES}) AS is_visible
+    SELECT job.id, {IS_OF_TENANT} OR {_JOB_TENANT} = '' AS is_visible
     FROM ({" UNION ALL ".join(_PAYLOADS.format(table) for table in ALL_JOB_TABLES)}) AS job
     UNION ALL
-    SELECT id, tenant IS NULL OR tenant = {_PLAIN_NAME}
+    SELECT id, tenant IS NULL OR (tenant = %(tenant)s::text AND (tenant_id = %(tenant_id)s::text) IS NOT FALSE)
     FROM pgbus_batches
     WHERE id = ANY (%(ids)s::bigint[])
     """

@@ -5,11 +5,12 @@ django-tenants stores the tenant on a connection object, and each thread and cor
 follows the call through `sync_to_async()`, `async_to_sync()` and `to_thread()`, so the selection is noted in one.
 
 A `with` block's selection holds until the block ends. What a helper thread selects without a block holds only in that
-thread, because asgiref would copy it back to the caller.
+thread, because asgiref would copy it back to the caller. What a request selects does not hold in the next one.
 """
 
 from __future__ import annotations
 
+import threading
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -18,7 +19,7 @@ from typing import Any, Final, NamedTuple
 
 from django.db import connections
 
-from django_pgbus.storage.postgres.tenants import tenant_alias
+from django_pgbus.storage.postgres.tenants import in_tenant_schema, tenant_alias
 from django_pgbus.utils.event_loops import in_event_loop
 
 
@@ -36,6 +37,11 @@ _selection: Final[ContextVar[_Selection | None]] = ContextVar("pgbus_tenant_sele
 _open_blocks: Final[ContextVar[tuple[_BeforeBlock, ...]]] = ContextVar("pgbus_tenant_blocks", default=())
 # For a helper thread's connection: the caller's selection, in place of which the thread has made its own.
 _overruled: Final[weakref.WeakKeyDictionary[Any, _Selection | None]] = weakref.WeakKeyDictionary()
+# For a connection: the tenant with which its current request began, and the one that its last request has selected.
+_before_request: Final[weakref.WeakKeyDictionary[Any, Any]] = weakref.WeakKeyDictionary()
+_left_by_request: Final[weakref.WeakKeyDictionary[Any, Any]] = weakref.WeakKeyDictionary()
+_has_requests: Final = threading.Event()
+serves_tenants: Final = threading.Event()  # Set once a tenant has been selected in a process that handles requests.
 
 
 def latest(connection: Any) -> Any:
@@ -50,6 +56,25 @@ def latest(connection: Any) -> Any:
     # The worker resets a thread's connection between jobs.
     was_reset = selection.connection() is connection and selection.tenant is not selected_here
     return None if was_reset else selection.tenant
+
+
+def begin_request(**kwargs: Any) -> None:
+    """Forget what the thread's earlier requests have selected. A test's selection around the request stays."""
+    _has_requests.set()
+    connection: Any = connections[tenant_alias()]
+    if _left_by_request.pop(connection, None) is connection.tenant and in_tenant_schema(connection):
+        connection.set_schema_to_public()
+    _before_request[connection] = connection.tenant
+    _selection.set(None)
+    if in_tenant_schema(connection):
+        _select(connection)
+
+
+def end_request(**kwargs: Any) -> None:
+    """Note which tenant the request leaves on its thread's connection."""
+    connection: Any = connections[tenant_alias()]
+    if _before_request.pop(connection, connection.tenant) is not connection.tenant:
+        _left_by_request[connection] = connection.tenant
 
 
 def note_selections(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -101,6 +126,8 @@ def exit_block(restore: Callable[..., Any], *args: Any) -> Any:
 
 
 def _note(connection: Any) -> None:
+    if _has_requests.is_set() and in_tenant_schema(connection):
+        serves_tenants.set()
     selection = _selection.get()
     is_helper_thread = selection and selection.connection() not in (None, connection) and not in_event_loop()
     if is_helper_thread:

@@ -1,4 +1,4 @@
-"""The quick start of django-tenants, and the setup in docs/guides/middleware.md."""
+"""The quick start of django-tenants, and the setup in docs/guides/tenants.md."""
 
 from tests.real_site.routing.settings import *  # noqa: F403
 from tests.real_site.routing.settings import DATABASES, INSTALLED_APPS
