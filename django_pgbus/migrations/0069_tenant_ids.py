@@ -5,6 +5,8 @@ The previous release would fire such a schedule in the public schema. The trigge
 not know, so that its workers leave the slot for a newer one. It is a trigger because that release rewrites the column.
 """
 
+from typing import Any
+
 from django.db import migrations, models
 
 from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField
@@ -30,8 +32,20 @@ EXECUTE FUNCTION pgbus_mark_tenant_schedule()
 """
 
 
+def schedules_of_tenants(cursor: Any) -> str | None:
+    """Return the objection to a rollback, or None if no schedule runs in a tenant."""
+    cursor.execute("SELECT count(*) FROM pgbus_schedules WHERE starts_with(backend, 'runs in a tenant:')")
+    if not (number := cursor.fetchone()[0]):
+        return None
+    return (
+        f"Cannot migrate pgbus below 0069: expected no schedule that runs in a tenant, found {number}. They would run in the "
+        "public schema. Call unschedule() for each name in django_pgbus.models.Schedule.objects.filter(runs_in_tenant=True)."
+    )
+
+
 class Migration(OnlineMigration):
     atomic = False
+    rollback_guard = staticmethod(schedules_of_tenants)
 
     dependencies = [
         ("pgbus", "0068_lines_with_shares"),

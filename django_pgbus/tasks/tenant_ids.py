@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 
 from django_pgbus.storage.jobs import tenant_sql
 from django_pgbus.tasks import tenant_keys
-from django_pgbus.tasks.middleware import Tenant, identified_tenant
+from django_pgbus.tasks.middleware import Tenant, identified_tenant, tenant_middleware
 
 
 def visible(ids: Collection[int]) -> set[int]:
@@ -35,13 +35,23 @@ def of_predecessors(holders: Mapping[int, Tenant | None]) -> set[int]:
     """
     Return those holders of uniqueness keys that work for a deleted tenant. `holders` is {id: tenant that wants the key}.
 
-    A key begins with its tenant's name, so a holder that is hidden from that tenant is of an earlier one of the name.
+    A key begins with its tenant's name, so a holder that is hidden from that tenant is of another one of the name.
+    Only one of the two still exists.
     """
     ids_by_tenant: dict[Tenant, list[int]] = {}
     for id, tenant in holders.items():
         if tenant and tenant.id:
             ids_by_tenant.setdefault(tenant, []).append(id)
-    return {id for tenant, ids in ids_by_tenant.items() for id in of_other_tenants(ids, tenant)}
+    stale: set[int] = set()
+    for tenant, ids in ids_by_tenant.items():
+        if (hidden := of_other_tenants(ids, tenant)) and _exists(tenant):
+            stale |= hidden
+    return stale
+
+
+def _exists(tenant: Tenant) -> bool:
+    middleware = tenant_middleware()
+    return bool(middleware and tenant.id and middleware.names_of([tenant.id]).get(tenant.id) == tenant.name)
 
 
 def differ(tenant_id: str | None, other_id: str | None) -> bool:

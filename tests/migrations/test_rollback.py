@@ -8,7 +8,7 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db.migrations.recorder import MigrationRecorder
 
-from django_pgbus import GiveUp, cancel, task
+from django_pgbus import GiveUp, cancel, schedule, task, unschedule
 from django_pgbus.streams import logs
 from django_pgbus.testing import run_enqueued
 from tests.limits import newest
@@ -47,6 +47,15 @@ def migrate(target, **options):
 
 def applied():
     return MigrationRecorder.Migration.objects.filter(app="pgbus").count()
+
+
+def test_a_schedule_that_runs_in_a_tenant_refuses_the_rollback_that_would_move_it():
+    schedule("digest", noop, every=60)
+    execute("UPDATE pgbus_schedules SET tenant = 'acme', runs_in_tenant = true")
+    with pytest.raises(CommandError, match="0069"):
+        migrate("0068")
+    unschedule("digest")
+    migrate("0068")
 
 
 def dead_letter():

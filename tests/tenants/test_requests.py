@@ -3,10 +3,13 @@
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from contextvars import Context
 
 import pytest
+from asgiref.sync import async_to_sync
 from django.db import connection, connections
 from django.http import HttpResponse
+from django.test import Client
 from django.urls import path
 
 from django_pgbus import task
@@ -94,6 +97,35 @@ def test_a_tests_selection_holds_in_its_requests(client, settings):
         client.get("/enqueues")
         client.get("/enqueues")
     assert owners() == ["acme", "acme"]
+
+
+def test_a_test_case_stays_in_its_tenant_after_a_request_that_selects_nothing(client, settings):
+    clients().get(schema_name="acme").activate()
+    client.get("/activates", HTTP_HOST="acme.test")
+    settings.MIDDLEWARE = []
+    Client().get("/enqueues")
+    assert (connection.schema_name, owners()) == ("acme", ["acme"])
+
+
+def test_an_async_tests_block_outlasts_its_requests(async_client, settings):
+    async def request_then_enqueue():
+        with tenant("acme"):
+            await async_client.get("/missing")
+            await first.aenqueue()
+
+    settings.MIDDLEWARE = []
+    async_to_sync(request_then_enqueue)()
+    assert owners() == ["acme"]
+
+
+def test_a_schema_header_of_the_callers_own_is_kept():
+    async def send_beside_acme():
+        Context().run(acme.activate)  # Another request's task shares this connection.
+        celery_app.send_task("any", headers={"_schema_name": "acme"})
+
+    acme = clients().get(schema_name="acme")
+    async_to_sync(send_beside_acme)()
+    assert '"_schema_name":"acme"' in Message.objects.get().payload.replace(" ", "")
 
 
 def test_the_schema_header_of_an_async_view_names_its_tenant(client):

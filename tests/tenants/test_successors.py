@@ -7,6 +7,7 @@ import pytest
 from django_pgbus import Batch, Debounce, JobNotUnique, Unique, enqueue_many, models, publish, task, workflows
 from django_pgbus.events import processed_events
 from django_pgbus.storage.jobs import claim
+from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.events import sample_handlers
 from tests.support import queueing
@@ -65,6 +66,17 @@ def test_a_bulk_enqueue_takes_keys_over_and_still_refuses_duplicates():
         remind.enqueue(3)
         results = enqueue_many(remind, [((user,), {}) for user in (1, 1, 2, 3, 4)])
     assert [isinstance(result, JobNotUnique) for result in results] == [False, True, False, True, False]
+
+
+def test_a_dead_letter_of_the_old_tenant_does_not_take_the_new_ones_key():
+    with tenant("acme"):
+        old = remind.enqueue(1)
+    replace_tenant("acme")
+    run_enqueued(raise_failures=False)
+    with tenant("acme"):
+        new = remind.enqueue(1)
+    lifecycle.redrive([int(old.id)])
+    assert models.UniquenessKey.objects.get().message_id == int(new.id)
 
 
 def test_the_end_of_the_old_job_leaves_the_key_with_the_new_one():

@@ -28,6 +28,11 @@ class _Selection(NamedTuple):
     tenant: Any
 
 
+class _Selected(NamedTuple):
+    tenant: Any  # on the thread's connection
+    selection: _Selection | None
+
+
 class _BeforeBlock(NamedTuple):
     selection: _Selection | None
     overruled: _Selection | None
@@ -37,9 +42,9 @@ _selection: Final[ContextVar[_Selection | None]] = ContextVar("pgbus_tenant_sele
 _open_blocks: Final[ContextVar[tuple[_BeforeBlock, ...]]] = ContextVar("pgbus_tenant_blocks", default=())
 # For a helper thread's connection: the caller's selection, in place of which the thread has made its own.
 _overruled: Final[weakref.WeakKeyDictionary[Any, _Selection | None]] = weakref.WeakKeyDictionary()
-# For a connection: the tenant with which its current request began, and the one that its last request has selected.
-_before_request: Final[weakref.WeakKeyDictionary[Any, Any]] = weakref.WeakKeyDictionary()
-_left_by_request: Final[weakref.WeakKeyDictionary[Any, Any]] = weakref.WeakKeyDictionary()
+# For a connection: what was selected when its current request began, and what its last request has changed.
+_before_request: Final[weakref.WeakKeyDictionary[Any, _Selected]] = weakref.WeakKeyDictionary()
+_left_by_request: Final[weakref.WeakKeyDictionary[Any, _Selected]] = weakref.WeakKeyDictionary()
 _has_requests: Final = threading.Event()
 serves_tenants: Final = threading.Event()  # Set once a tenant has been selected in a process that handles requests.
 
@@ -59,22 +64,29 @@ def latest(connection: Any) -> Any:
 
 
 def begin_request(**kwargs: Any) -> None:
-    """Forget what the thread's earlier requests have selected. A test's selection around the request stays."""
+    """Forget what the thread's last request has selected. A test's selection around the request stays."""
     _has_requests.set()
     connection: Any = connections[tenant_alias()]
-    if _left_by_request.pop(connection, None) is connection.tenant and in_tenant_schema(connection):
+    left = _left_by_request.pop(connection, None)
+    if left and left.tenant is connection.tenant:
         connection.set_schema_to_public()
-    _before_request[connection] = connection.tenant
-    _selection.set(None)
-    if in_tenant_schema(connection):
-        _select(connection)
+        _selection.set(None)
+    elif left and left.selection is _selection.get():
+        _selection.set(None)
+        if in_tenant_schema(connection):
+            _select(connection)
+    _before_request[connection] = _Selected(connection.tenant, _selection.get())
 
 
 def end_request(**kwargs: Any) -> None:
-    """Note which tenant the request leaves on its thread's connection."""
+    """Note what the request has changed, and so leaves behind on its thread."""
     connection: Any = connections[tenant_alias()]
-    if _before_request.pop(connection, connection.tenant) is not connection.tenant:
-        _left_by_request[connection] = connection.tenant
+    if before := _before_request.pop(connection, None):
+        has_other_tenant = in_tenant_schema(connection) and connection.schema_name != before.tenant.schema_name
+        selection = _selection.get()
+        _left_by_request[connection] = _Selected(
+            connection.tenant if has_other_tenant else None, None if selection is before.selection else selection
+        )
 
 
 def note_selections(original: Callable[..., Any]) -> Callable[..., Any]:
