@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import sys
+from functools import cache, lru_cache
 from pathlib import Path
 from types import FunctionType
 
@@ -58,6 +59,18 @@ def parse_package():
     return {path.relative_to(PACKAGE).as_posix(): ast.parse(path.read_text()) for path in sorted(PACKAGE.rglob("*.py"))}
 
 
+@lru_cache(maxsize=1)
+def nodes_of(tree):
+    return list(ast.walk(tree))
+
+
+def source_of(node):
+    """Do as `ast.unparse()`, which is slow, also for the dotted names that most nodes are."""
+    if isinstance(node, ast.Attribute):
+        return f"{source_of(node.value)}.{node.attr}"
+    return node.id if isinstance(node, ast.Name) else ast.unparse(node)
+
+
 def is_private(name):
     return isinstance(name, str) and bool(re.fullmatch(r"_[A-Za-z]\w*", name)) and name not in DOCUMENTED | OWN
 
@@ -65,7 +78,7 @@ def is_private(name):
 def imported_names(tree):
     """Return the names that a module imports from other libraries."""
     names = set()
-    for node in ast.walk(tree):
+    for node in nodes_of(tree):
         if isinstance(node, ast.Import):
             names |= {(one.asname or one.name).partition(".")[0] for one in node.names if "pgbus" not in one.name}
         elif isinstance(node, ast.ImportFrom) and not node.level and not node.module.startswith("django_pgbus"):
@@ -84,18 +97,18 @@ def assignments(trees):
     found = set()
     for path, tree in trees.items():
         foreign = imported_names(tree)
-        for node in ast.walk(tree):
+        for node in nodes_of(tree):
             if isinstance(node, ast.Attribute) and not isinstance(node.ctx, ast.Load) and root_of(node) in foreign:
-                found.add(f"{path} {ast.unparse(node)}")
+                found.add(f"{path} {source_of(node)}")
             elif isinstance(node, ast.Call) and root_of(node.func) == "setattr" and root_of(node.args[0]) in foreign:
-                found.add(f"{path} {ast.unparse(node.args[0])}.*")
+                found.add(f"{path} {source_of(node.args[0])}.*")
     return found
 
 
 def defined_names(tree):
     """Return the attributes that a module defines: its functions, classes, class variables and `self` attributes."""
     names = set()
-    for node in ast.walk(tree):
+    for node in nodes_of(tree):
         if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
             names.add(node.name)
         elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
@@ -111,16 +124,16 @@ def private_names(trees):
     anywhere = set().union(*defined.values())
     for path, tree in trees.items():
         foreign, names = imported_names(tree), set()
-        for node in ast.walk(tree):
+        for node in nodes_of(tree):
             if isinstance(node, ast.Attribute):
-                own = anywhere if ast.unparse(node.value) in {"self", "cls"} else defined[path]
-                if root_of(node) in foreign or ast.unparse(node.value) == "super()" or node.attr not in own:
+                own = anywhere if source_of(node.value) in {"self", "cls"} else defined[path]
+                if root_of(node) in foreign or source_of(node.value) == "super()" or node.attr not in own:
                     names.add(node.attr)
             elif isinstance(node, ast.ImportFrom) and not node.level and not node.module.startswith("django_pgbus"):
                 names |= {*node.module.split("."), *(one.name for one in node.names)}
             elif isinstance(node, ast.Import):
                 names |= {part for one in node.names for part in one.name.split(".")}
-            elif isinstance(node, ast.Call) and re.search(r"(get|has|set|del)attr(__)?$", ast.unparse(node.func)):
+            elif isinstance(node, ast.Call) and re.search(r"(get|has|set|del)attr(__)?$", source_of(node.func)):
                 names |= {one.value for one in node.args[1:2] if isinstance(one, ast.Constant)}
             elif isinstance(node, ast.Subscript) and isinstance(node.slice, ast.Constant):
                 names.add(node.slice.value)
@@ -133,41 +146,45 @@ def hooks(trees):
     found = set()
     for path, tree in trees.items():
         for name in used_names(tree):
-            for kind, pattern in INTERNALS.items():
-                if match := re.search(rf"(?:^|\.)({pattern})$", name):
-                    found.add(f"{kind} {path} {match[1]}")
+            found |= {f"{kind} {path} {internal}" for kind, internal in internals_in(name)}
             if re.match(r"psycopg(_c|_binary)?\b", name) and not re.fullmatch(DOCUMENTED_PSYCOPG, name):
                 found.add(f"psycopg {path} {name}")
         found |= {f"replaces {path} {name}" for name in replaced_on_objects(tree)}
     return found
 
 
+@cache
+def internals_in(name):
+    matches = {kind: re.search(rf"(?:^|\.)({pattern})$", name) for kind, pattern in INTERNALS.items()}
+    return [(kind, match[1]) for kind, match in matches.items() if match]
+
+
 def used_names(tree):
     """Return the dotted names that a module imports or reads, with its imports resolved."""
     names, imported = set(), {}
-    for node in ast.walk(tree):
+    for node in nodes_of(tree):
         if isinstance(node, ast.Import):
             imported |= {one.asname or one.name: one.name for one in node.names}
         elif isinstance(node, ast.ImportFrom):
             names.add(node.module or "")
             imported |= {one.asname or one.name: f"{node.module}.{one.name}" for one in node.names}
-    for node in ast.walk(tree):
+    for node in nodes_of(tree):
         if isinstance(node, ast.Attribute):
-            first, _, rest = ast.unparse(node).partition(".")
+            first, _, rest = source_of(node).partition(".")
             names.add(f"{imported.get(first, first)}.{rest}")
-        elif isinstance(node, ast.Call) and re.search(r"(getattr|attrgetter|import_module)$", ast.unparse(node.func)):
+        elif isinstance(node, ast.Call) and re.search(r"(getattr|attrgetter|import_module)$", source_of(node.func)):
             names |= {str(one.value) for one in node.args if isinstance(one, ast.Constant)}
     return names | set(imported.values())
 
 
 def replaced_on_objects(tree):
     """Return the attributes that a module replaces on objects other than `self` and the package's modules and classes."""
-    own = {"self", "cls"} | {node.name for node in ast.walk(tree) if isinstance(node, ast.ClassDef)}
-    for node in ast.walk(tree):
+    own = {"self", "cls"} | {node.name for node in nodes_of(tree) if isinstance(node, ast.ClassDef)}
+    for node in nodes_of(tree):
         if isinstance(node, ast.ImportFrom) and (node.level or node.module.startswith("django_pgbus")):
             own |= {one.asname or one.name for one in node.names}
-    methods = {each for node in ast.walk(tree) if isinstance(node, ast.ClassDef) for each in node.body}
-    definitions = (node for node in ast.walk(tree) if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+    methods = {each for node in nodes_of(tree) if isinstance(node, ast.ClassDef) for each in node.body}
+    definitions = (node for node in nodes_of(tree) if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
     functions = {node.name for node in definitions if node not in methods}
     names = set()
     for owner, name, value in attribute_assignments(tree):
@@ -179,11 +196,11 @@ def replaced_on_objects(tree):
 
 def attribute_assignments(tree):
     """Yield the source of the object, the attribute and the value of each assignment to an attribute."""
-    for node in ast.walk(tree):
+    for node in nodes_of(tree):
         if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)) and node.value:
             for target in ast.walk(node):
                 if isinstance(target, ast.Attribute) and isinstance(target.ctx, ast.Store):
-                    yield ast.unparse(target.value), target.attr, ast.unparse(node.value)
+                    yield source_of(target.value), target.attr, source_of(node.value)
         elif isinstance(node, ast.Call) and root_of(node.func) == "setattr":
             owner, name, value = node.args
-            yield ast.unparse(owner), name.value if isinstance(name, ast.Constant) else "*", ast.unparse(value)
+            yield source_of(owner), name.value if isinstance(name, ast.Constant) else "*", source_of(value)
