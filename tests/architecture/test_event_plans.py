@@ -191,12 +191,13 @@ def test_of_ten_thousand_subscriptions_only_candidates_are_read(planner, state):
 EVENTS = f"ARRAY['{uuid.UUID(int=1)}', '{uuid.UUID(int=2)}']::uuid[], ARRAY['app.a', 'app.b']"
 TOPICS_OF_EVENTS = "ARRAY['orders.paid', 'orders.paid']"
 PAIRS = "ARRAY[1, 2]::bigint[], ARRAY[1, 1]"
+TENANT_IDS = "ARRAY['1', NULL]"
 PINNED = {
     "FIND": f"'30 s', {EVENTS}",
-    "TAKE": f"'30 s', {EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
-    "TAKE_NEW": f"'1ms', {PAIRS}, '{{1,2}}', '30 s', {EVENTS}, {TOPICS_OF_EVENTS}",
+    "TAKE": f"'30 s', {EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}, {TENANT_IDS}",
+    "TAKE_NEW": f"'1ms', {PAIRS}, '{{1,2}}', '30 s', {EVENTS}, {TOPICS_OF_EVENTS}, {TENANT_IDS}",
     "RENEW_LEASES": f"{PAIRS}, '{{1,2}}', '30 s'",
-    "COMPLETE": f"{EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}",
+    "COMPLETE": f"{EVENTS}, {TOPICS_OF_EVENTS}, {PAIRS}, {TENANT_IDS}",
     "RELEASE": PAIRS,
 }
 GIVEN = {
@@ -208,6 +209,7 @@ GIVEN = {
     "ids": [1, 2],
     "deliveries": [1, 1],
     "claimed_at": [1, 2],
+    "tenant_ids": ["1", None],
 }
 FOUND_BY = {
     "FIND": {"event_id, handler"},
@@ -264,10 +266,10 @@ def test_the_arguments_are_in_the_order_of_their_names():
     """What is explained is what the code sends: PREPARE numbers the names as they come."""
     order = {
         "FIND": "lease events handlers",
-        "TAKE": "lease events handlers topics ids deliveries",
-        "TAKE_NEW": "lock_timeout ids deliveries claimed_at lease events handlers topics",
+        "TAKE": "lease events handlers topics ids deliveries tenant_ids",
+        "TAKE_NEW": "lock_timeout ids deliveries claimed_at lease events handlers topics tenant_ids",
         "RENEW_LEASES": "ids deliveries claimed_at lease",
-        "COMPLETE": "events handlers topics ids deliveries",
+        "COMPLETE": "events handlers topics ids deliveries tenant_ids",
         "RELEASE": "ids deliveries",
     }
     for name, given in order.items():

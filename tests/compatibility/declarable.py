@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from dataclasses import fields
+from dataclasses import MISSING, fields
 from datetime import timedelta
 from itertools import product
 from types import NoneType, UnionType
@@ -21,7 +21,7 @@ EXAMPLES = {
     Callable: [str],
     tuple: [],  # of exception classes, which no job stores
 }
-# These options of a limit are combined only with each other and with `to`. All combinations would take minutes.
+# These options are combined only with each other and with the required ones. All combinations would take minutes.
 COMBINED_APART = ("per_tenant", "share_by", "each")
 
 
@@ -56,7 +56,8 @@ def declarations(kind):
     apart = {name: values.pop(name) for name in COMBINED_APART if name in values}
     tried = combinations(values)
     if apart:
-        tried += combinations({"to": values["to"], **apart})
+        required = {name: values[name] for name in values if defaults[name] is MISSING}
+        tried += combinations(required | apart)
     valid = [arguments for arguments in tried if not kind(**arguments).problem()]
     assert valid, f"No combination of candidates is a valid {kind.__name__}."
     for name in defaults:

@@ -9,6 +9,7 @@ import pytest
 from django_pgbus import cancel, task, workflows
 from django_pgbus.models import Archived
 from django_pgbus.storage.queues import purging, sweeps
+from django_pgbus.tasks.middleware import Tenant
 from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.models import StoredStep
 from django_pgbus.workflows.sending import send_in
@@ -147,8 +148,8 @@ def test_a_message_that_is_kept_for_one_job_neither_reaches_nor_wakes_a_later_on
 @pytest.mark.parametrize("reason", ["cancelled", "other tenant", "other wait"])
 def test_a_message_expires_if_the_job_cannot_receive_it(reason):
     id = sleeper()
-    mailbox.note_tenant(id, "k", "a")
-    send_in("b" if reason == "other tenant" else "a", "k", None)
+    mailbox.note_tenant(id, "k", Tenant("a"))
+    send_in(Tenant("b" if reason == "other tenant" else "a"), "k", None)
     if reason == "cancelled":
         cancel(id)
     elif reason == "other wait":

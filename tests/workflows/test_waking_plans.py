@@ -49,7 +49,7 @@ ANYWHERE, JOB, SWEEP = (None, PIN_PLANS, BY_INDEX), (None,), (BY_INDEX,)
 def cases(rows):
     waits = {"ids": [5, rows + 5], "deliveries": [1, 1]}
     keys = ["hot", "k5", "missing"]
-    to = {"key": "hot", "tenant": "acme"}
+    to = {"key": "hot", "tenant": "acme", "tenant_id": "1"}
     message = {**to, "value": "null", "at": None, "seconds": 1, "is_default": True}
     return {
         "POST": (JOB, message),
@@ -60,7 +60,10 @@ def cases(rows):
         "RECORD_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None], "concurrent": []}),
         "RECORD_CONCURRENT_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None]}),
         "KEYS_WITH_MESSAGES": (ANYWHERE, {"ids": [5, 6, 7], "keys": keys}),
-        "FIND_WAITS": (ANYWHERE, {"keys": keys, "tenants": [None, "acme", None], "limits": [5, 5, 5]}),
+        "FIND_WAITS": (
+            ANYWHERE,
+            {"keys": keys, "tenants": [None, "acme", None], "tenant_ids": [None, "1", None], "limits": [5, 5, 5]},
+        ),
         "LOCK_DELAYED": (ANYWHERE, waits),
         "LOCK_PARKED": (ANYWHERE, waits),
         "END_WAITS": (ANYWHERE, waits),
