@@ -25,6 +25,7 @@ from tests.migrations.ours import OURS
 from tests.support.bouncer import Bouncer, is_installed
 from tests.support.ranges import a_stream, empty_registries
 from tests.support.sessions import POOLED, execute, sessions
+from tests.tiers import by_depth
 
 pytestmark = pytest.mark.skipif(POOLED, reason="these tests change session settings")
 
@@ -193,7 +194,7 @@ def test_a_migration_can_be_repeated_after_an_interruption_at_each_commit(scratc
         before = execute(SCHEMA)
         following = migrate_one(migration, state)
         after = execute(SCHEMA)
-        if migration.atomic:
+        if migration.atomic or migration not in by_depth(quick=OURS[-10:], full=OURS):  # Released ones never change.
             continue
         for commits in range(1, len(migration.operations) + 1):
             interrupted(migration, state, commits, backwards=True)

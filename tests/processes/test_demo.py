@@ -139,6 +139,7 @@ def test_the_demo_passes_its_checks(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.release
 def test_the_ending_fits_one_screen_however_many_rows_are_invalid(tmp_path: Path) -> None:
     invalid = [f"{number},1,never,2,9.50" for number in range(100, 130)]
     printed = demo(tmp_path, "--file", twelve_orders(tmp_path, *invalid), seconds=280)

@@ -177,6 +177,7 @@ ERRORS = "SELECT task, errors FROM pgbus_dead_letters"
 UNFINISHED = "SELECT id FROM pgbus_messages"
 
 
+@pytest.mark.release
 def test_every_kind_of_work_is_done_and_has_its_history(tmp_path):
     project = Project(tmp_path)
     project.write("urls.py", URLS)

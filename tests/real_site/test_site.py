@@ -73,7 +73,8 @@ def missing_spans(outcome):
 @pytest.mark.parametrize(
     ("neighbours", "pools"),
     [
-        pytest.param(harness.NEIGHBOURS, ("thread", "process"), id="all"),
+        pytest.param(harness.NEIGHBOURS, ("thread",), id="all, on threads"),
+        pytest.param(harness.NEIGHBOURS, ("thread", "process"), id="all", marks=pytest.mark.release),
         pytest.param(harness.NEIGHBOURS, ("",), id="all, default pools", marks=pytest.mark.release),
         *(
             pytest.param((name,), ("thread", "process"), id=name, marks=pytest.mark.release)

@@ -26,6 +26,7 @@ def violations(plan, folder, **options):
     return {check: lines for check, lines in found.items() if lines}
 
 
+@pytest.mark.release
 def test_a_deploy_in_an_adverse_order_loses_doubles_and_unlimits_nothing(tmp_path):
     plan = draw(ADVERSE_SEED)
     assert plan.steps == ("web_new", "start_new", "migrate_new", "restart_old", "stop_old")

@@ -83,6 +83,7 @@ def test_bench_streams_handles_every_entry_once(postgres_programs):
 
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+@pytest.mark.release
 def test_bench_calls_measures_every_row(postgres_programs):
     result = dev_json("bench", "calls", "--runs=1", "--small=1", "--large=1")
     assert result["checks"] == {"failed_rows": 0}
