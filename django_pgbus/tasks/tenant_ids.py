@@ -6,12 +6,12 @@ Work of the public schema is visible to every tenant. A caller without a tenant 
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Mapping
+from typing import Any
 
 from django_pgbus.storage.jobs import tenant_sql
 from django_pgbus.tasks import tenant_keys
-from django_pgbus.tasks.middleware import Tenant, identified_tenant, tenant_middleware
+from django_pgbus.tasks.middleware import Tenant, identified_tenant, tenant_middleware, tenant_params
 
 
 def visible(ids: Collection[int]) -> set[int]:
@@ -59,17 +59,15 @@ def differ(tenant_id: str | None, other_id: str | None) -> bool:
     return bool(tenant_id and other_id and tenant_id != other_id)
 
 
-def comparing(tenant: Tenant | None) -> dict[str, str | None]:
+def comparing(tenant: Tenant | None) -> dict[str, Any]:
     """Return the parameters of `tenant_sql.IS_OF_TENANT`. None is the public schema."""
     name, id = tenant or Tenant("")
     return {
         "middleware": tenant_keys.middleware_name(),
-        "tenant": name,
-        "tenant_json": json.dumps(name),
-        "tenant_id": id,
-        "tenant_id_json": json.dumps(id),
+        "names": tenant_sql.spellings(name),
+        "tenant_ids": tenant_sql.spellings(id) if id else None,
     }
 
 
 def _visibility(ids: Collection[int], tenant: Tenant) -> list[tuple[int, bool]]:
-    return tenant_sql.VISIBILITY.tuples(ids=sorted(ids), **comparing(tenant))
+    return tenant_sql.VISIBILITY.tuples(ids=sorted(ids), **comparing(tenant), **tenant_params(tenant))

@@ -1,5 +1,7 @@
 """The SQL that tells which tenant a job or batch belongs to."""
 
+import json
+
 from django_pgbus.storage.formats.document import TENANT_ID
 from django_pgbus.storage.postgres import Statement
 from django_pgbus.storage.queues.fragments import ALL_JOB_TABLES
@@ -21,21 +23,14 @@ _CONTEXT = f"{_safe_json('job.payload')} -> 'context'"
 _JOB_TENANT = f"coalesce({_CONTEXT} ->> %(middleware)s::text, '')"
 
 
-def _spellings(parameter: str) -> str:
-    """
-    Return the two ways in which a payload's context may spell a parameter, such as müller and m/u00fcller.
-
-    A payload may have Unicode escapes, which `_safe_json()` garbles. `#>> '{}'` converts a JSON string to text.
-    """
-    escaped = _safe_json(f"%({parameter}_json)s::json::text") + " #>> '{}'"
-    return f"%({parameter})s::text, {escaped}"
+def spellings(text: str) -> list[str]:
+    """Return the ways in which `_safe_json()` may read a text in a payload, such as müller and m/u00fcller."""
+    return [text, json.loads(json.dumps(text).replace("\\u", "\\/u"))]
 
 
-# Whether `job` is the wanted tenant's. If either has no id, the name decides.
-IS_OF_TENANT = f"""(
-    {_JOB_TENANT} IN ({_spellings("tenant")})
-    AND ({_CONTEXT} ->> '{TENANT_ID}' IN ({_spellings("tenant_id")})) IS NOT FALSE
-)"""
+# Whether `job` is the tenant's whose name and id have these `spellings()`. If either has no id, the name decides.
+IS_OF_TENANT = f"""({_JOB_TENANT} = ANY (%(names)s::text[])
+    AND ({_CONTEXT} ->> '{TENANT_ID}' = ANY (%(tenant_ids)s::text[])) IS NOT FALSE)"""
 
 # For each stored job or batch, whether it is the tenant's own or the public schema's. Their ids come from one sequence.
 VISIBILITY = Statement(
