@@ -35,6 +35,7 @@ TRIGGERS: Final = {
     "pgbus_check_features": Trigger(table="pgbus_messages", migration="0024"),
     "pgbus_end_concurrent_waits": Trigger(table="pgbus_workflow_waits", migration="0027"),
     "pgbus_keep_ordered_slot": Trigger(table="pgbus_semaphore_slots", migration="0031"),
+    "pgbus_mark_tenant_schedule": Trigger(table="pgbus_schedules", migration="0069"),
 }
 # Each of these has a second function whose name ends in "_in".
 STREAM_FUNCTIONS: Final = ("create_log", "attach_partition", "detach_partition", "drop_partition", "append")
