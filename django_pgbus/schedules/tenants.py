@@ -26,9 +26,8 @@ from django_pgbus.tasks.middleware import Tenant
 def lock(name: str) -> StoredSchedule | None:
     """Lock a schedule for a change, or return None if it does not exist or has just ended with its tenant."""
     stored = store.lock(name)
-    is_of_other_tenant = stored and stored.runs_in_tenant and not is_callers(stored)
-    if stored and is_of_other_tenant and not contexts_of_remaining([stored]):
-        return None
+    if stored and stored.runs_in_tenant and middleware.tenant_middleware() and not is_callers(stored):
+        return stored if contexts_of_remaining([stored]) else None
     return stored
 
 
